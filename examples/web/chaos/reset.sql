@@ -1,5 +1,4 @@
--- Tokens start at 1 in every run, so the tokens of the last run must go too.
-TRUNCATE account, ledger, sema_fence;
+TRUNCATE account, ledger;
 INSERT INTO account (id, balance) VALUES (1, 0), (2, 0);
 
 -- Make each transaction last at least 0.2 s, so that faults hit it even on a busy machine.

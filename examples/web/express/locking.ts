@@ -1,5 +1,5 @@
 import pg from "pg";
-import { Client, fence } from "semanode";
+import { Client, fence, type Lock } from "semanode";
 
 const ttl = 1000 * Number(process.env.LOCK_TTL ?? 10);
 const client = new Client();
@@ -9,12 +9,22 @@ const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL, allowExit
 pool.on("error", console.warn);
 pool.on("connect", (db) => db.on("error", console.warn));
 
-type Work<T> = (db: pg.PoolClient) => Promise<T>;
+/** Locks the names for work whose writes are all fenced. */
+export async function locked<T>(names: string[], work: (lock: Lock) => Promise<T>): Promise<T> {
+  const [first, ...also] = new Set(names);
+  return await client.withLock(first, { also, ttl, wait: 5000, atMost: 60_000 }, async (lock) => {
+    const result = await work(lock);
+    lock.markDone();
+    return result;
+  });
+}
 
-async function transaction<T>(work: Work<T>): Promise<T> {
+/** Runs the work in a transaction that begins with the token check. */
+export async function fenced<T>(lock: Lock, work: (db: pg.PoolClient) => Promise<T>): Promise<T> {
   const db = await pool.connect();
   try {
     await db.query("BEGIN");
+    await fence.advance(db, lock);
     const result = await work(db);
     await db.query("COMMIT");
     return result;
@@ -23,20 +33,5 @@ async function transaction<T>(work: Work<T>): Promise<T> {
     throw error;
   } finally {
     db.release();
-  }
-}
-
-/** Locks the names, and runs the work in a fenced transaction. */
-export async function fenced<T>(names: string[], work: Work<T>): Promise<T> {
-  const [first, ...also] = new Set(names);
-  const lock = await client.lock(first, { also, ttl, wait: 5000, atMost: 60_000 });
-  try {
-    return await transaction(async (db) => {
-      await fence.advance(db, lock);
-      return await work(db);
-    });
-  } finally {
-    // The transaction alone decides the response.
-    await lock.release().catch((error: Error) => console.warn(error.message));
   }
 }

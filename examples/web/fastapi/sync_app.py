@@ -1,5 +1,6 @@
 import logging
 import os
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -19,20 +20,20 @@ app = FastAPI()
 
 
 @contextmanager
-def fenced(*names: str) -> Iterator[Session]:
-    """Lock the names, and run the block in a fenced transaction."""
+def locked(*names: str) -> Iterator[semanode.Lock]:
+    """Lock the names for a block whose writes are all fenced."""
     first, *others = set(names)
-    finished = False
-    try:
-        with client.lock(first, also=others, ttl=TTL, wait=5, at_most=60) as lock:
-            with Session(engine) as db, db.begin():
-                fence.advance(db, lock)
-                yield db
-            finished = True
-    except semanode.LockLost as error:
-        if not finished:
-            raise
-        logging.warning("the transaction succeeded despite a lost lock: %s", error)
+    with client.lock(first, also=others, ttl=TTL, wait=5, at_most=60) as lock:
+        yield lock
+        lock.mark_done()
+
+
+@contextmanager
+def fenced(lock: semanode.Lock) -> Iterator[Session]:
+    """Run the block in a transaction that begins with the token check."""
+    with Session(engine, expire_on_commit=False) as db, db.begin():
+        fence.advance(db, lock)
+        yield db
 
 
 @app.exception_handler(semanode.SemaError)
@@ -42,24 +43,45 @@ async def lock_error(request: Request, error: semanode.SemaError) -> Response:
     return Response("Nothing was changed. Try again.", status)
 
 
-def book(db: Session, account_id: int, amount: int) -> None:
+def fetch_interest(balance: int) -> int:
+    """Simulate a slow call to another service."""
+    time.sleep(0.2)
+    return balance // 100
+
+
+def load(db: Session, account_id: int) -> Account:
     account = db.get(Account, account_id)
     if account is None:
         raise HTTPException(404, "no such account")
+    return account
+
+
+def book(db: Session, account: Account, amount: int) -> None:
     if account.balance + amount < 0:
         raise HTTPException(400, "insufficient funds")
-    db.add(Entry(account_id=account_id, amount=amount))
+    db.add(account)  # an earlier session may have loaded it
+    db.add(Entry(account_id=account.id, amount=amount))
     account.balance += amount
 
 
 @app.post("/deposit/{account}/{amount}", status_code=204)
 def deposit(account: int, amount: NonNegativeInt) -> None:
-    with fenced(f"accounts/{account}") as db:
-        book(db, account, amount)
+    with locked(f"accounts/{account}") as lock, fenced(lock) as db:
+        book(db, load(db, account), amount)
 
 
 @app.post("/transfer/{source}/{target}/{amount}", status_code=204)
 def transfer(source: int, target: int, amount: NonNegativeInt) -> None:
-    with fenced(f"accounts/{source}", f"accounts/{target}") as db:
-        book(db, source, -amount)
-        book(db, target, amount)
+    with locked(f"accounts/{source}", f"accounts/{target}") as lock, fenced(lock) as db:
+        book(db, load(db, source), -amount)
+        book(db, load(db, target), amount)
+
+
+@app.post("/interest/{account_id}", status_code=204)
+def pay_interest(account_id: int) -> None:
+    with locked(f"accounts/{account_id}") as lock:
+        with fenced(lock) as db:
+            account = load(db, account_id)
+        interest = fetch_interest(account.balance)  # slow, and outside any transaction
+        with fenced(lock) as db:
+            book(db, account, interest)

@@ -71,6 +71,8 @@ class Application:
     remove_check: Edit
     check_after_read: Edit
     """Adds the token check again, too late."""
+    gate_slow_call: Edit
+    """Makes the slow call create the file "gate", and last until that is deleted."""
 
     def edited(self, directory: Path, *edits: Edit) -> Self:
         """Return a changed copy of the application."""
@@ -83,19 +85,27 @@ class Application:
         return replace(self, directory=directory)
 
 
+GATE = "touch gate; while [ -e gate ]; do sleep 0.05; done"
+PYTHON_GATE = f"import os; os.system({GATE!r})"
+NODE_GATE = f"(await import('node:child_process')).execSync({GATE!r})"
+
+
 def django(command: str) -> Application:
-    read = "    account = get_object_or_404(Account, pk=account_id)\n"
-    check = "    from bank.locking import connection, fence, semanode\n"
-    check += "    fence.advance(connection, semanode.current_lock())\n"
+    views = "bank/views.py"
+    after_read = "    if account.balance + amount < 0:\n"
+    check = "    from semanode import current_lock, fence\n"
+    check += "    fence.advance(transaction.get_connection(), current_lock())\n"
+    unfenced = "def fenced_atomic(lock, **options): return transaction.atomic(**options)"
     return Application(
         EXAMPLES / "django",
         command,
-        Edit("bank/locking.py", "fence.advance(connection, lock)", "pass"),
-        Edit("bank/views.py", read, read + check),
+        Edit(views, "from semanode.django import fenced_atomic", unfenced),
+        Edit(views, after_read, check + after_read),
+        Edit(views, "time.sleep(0.2)", PYTHON_GATE),
     )
 
 
-def fastapi(module: str, advance: str, connection: str) -> Application:
+def fastapi(module: str, advance: str, connection: str, sleep: str) -> Application:
     """The late check gets the session's connection, because with the session it would expire the loaded account."""
     after_read = "    if account is None:\n"
     return Application(
@@ -103,6 +113,7 @@ def fastapi(module: str, advance: str, connection: str) -> Application:
         f"uvicorn {module}:app --port $PORT",
         Edit(f"{module}.py", f"{advance}(db, lock)", "pass"),
         Edit(f"{module}.py", after_read, f"    {advance}({connection}, semanode.current_lock())\n{after_read}"),
+        Edit(f"{module}.py", f"{sleep}(0.2)", PYTHON_GATE),
     )
 
 
@@ -113,14 +124,15 @@ def express() -> Application:
         "node dist/server.js",
         Edit("dist/locking.js", "await fence.advance(db, lock);", "db.check = () => fence.advance(db, lock);"),
         Edit("dist/server.js", after_read, f"await db.check(); {after_read}"),
+        Edit("dist/server.js", "await sleep(200)", NODE_GATE),
     )
 
 
 APPLICATIONS = {
     "django-wsgi": django("gunicorn 'django.core.wsgi:get_wsgi_application()' --threads 8 --bind 127.0.0.1:$PORT"),
     "django-asgi": django("uvicorn --factory django.core.asgi:get_asgi_application --port $PORT"),
-    "fastapi-async": fastapi("async_app", "await fence.advance_async", "await db.connection()"),
-    "fastapi-sync": fastapi("sync_app", "fence.advance", "db.connection()"),
+    "fastapi-async": fastapi("async_app", "await fence.advance_async", "await db.connection()", "await asyncio.sleep"),
+    "fastapi-sync": fastapi("sync_app", "fence.advance", "db.connection()", "time.sleep"),
     "express": express(),
 }
 
@@ -164,6 +176,7 @@ class Server:
         self._reservation = reserve_port()
         self.port: int = self._reservation.getsockname()[1]
         self.log = log
+        self.directory = application.directory
         with log.open("wb") as output:
             self.process = subprocess.Popen(
                 shlex.split(application.command.replace("$PORT", str(self.port))),
@@ -234,6 +247,10 @@ class Database:
         with psycopg.connect(self.url) as gate:
             gate.execute("LOCK TABLE account, ledger IN EXCLUSIVE MODE")
             yield
+
+    def idle_transactions(self) -> int:
+        query = "SELECT FROM pg_stat_activity WHERE datname = current_database() AND state = 'idle in transaction'"
+        return self.connection.execute(query).rowcount
 
     def await_blocked(self, sessions: int) -> None:
         query = "SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'"

@@ -75,15 +75,18 @@ def await_renewal(client: semanode.Client) -> None:
     until(lambda: holder(client).updated_at != last, "the holder renews its lock")
 
 
-def test_deposit_and_transfer(server: Server, database: Database) -> None:
+def test_each_endpoint_books_its_amount(server: Server, database: Database) -> None:
     assert server.post("/deposit/1/5") == 204
     assert server.post("/transfer/1/2/105") == 204
     assert server.post("/transfer/2/2/1") == 204
-    assert database.balances() == [0, 205]
+    assert server.post("/interest/2") == 204
+    assert database.balances() == [0, 207]
     assert not database.lost_updates()
 
 
-@pytest.mark.parametrize("path", ["/transfer/1/2/101", "/transfer/1/3/1", "/transfer/1/2/-1", "/deposit/x/1"])
+@pytest.mark.parametrize(
+    "path", ["/transfer/1/2/101", "/transfer/1/3/1", "/transfer/1/2/-1", "/deposit/x/1", "/interest/3"]
+)
 def test_invalid_request_changes_nothing(server: Server, database: Database, path: str) -> None:
     assert server.post(path) in (400, 404, 422)
     assert database.balances() == [100, 100]
@@ -109,10 +112,11 @@ def test_busy_lock_gives_409(server: Server, database: Database, client: semanod
 
 
 def test_stale_token_gives_503(server: Server, database: Database) -> None:
-    database.connection.execute("INSERT INTO sema_fence VALUES ('accounts/2', 1000000)")
+    higher_token = 2**53 - 1
+    database.connection.execute("INSERT INTO sema_fence VALUES ('accounts/2', %s)", [higher_token])
     assert server.post("/transfer/1/2/5") == 503
     assert database.balances() == [100, 100]
-    assert "1000000" in server.log.read_text()
+    assert str(higher_token) in server.log.read_text()
 
 
 def test_visitor_leaves_while_waiting(server: Server, database: Database, client: semanode.Client) -> None:
@@ -175,18 +179,18 @@ def test_sigterm_finishes_the_work(
 
 @contextmanager
 def paused_holder(
-    paused: Server, successor: Server, database: Database, client: semanode.Client
+    paused: Server, successor: Server, database: Database, client: semanode.Client, path: str = "/deposit/1/20"
 ) -> Iterator[tuple[Visitor, Visitor]]:
-    """Pause a transfer of 5 between its read and its write, and give its lock to a deposit of 20."""
+    """Pause a transfer of 5 between its read and its write, and give its lock to a request for the path."""
     try:
         with database.blocking_writes():
             transfer = paused.send("/transfer/1/2/5")
             database.await_blocked(1)
             paused.pause()
             client.force_release(ACCOUNT, holder(client).token).result()  # as if its TTL had passed
-            deposit = successor.send("/deposit/1/20")
+            request = successor.send(path)
             database.await_blocked(2)
-        yield transfer, deposit
+        yield transfer, request
     finally:
         paused.resume()
 
@@ -195,7 +199,10 @@ def paused_holder(
 def replica(
     application: Application, variables: dict[str, str], tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Server]:
-    with running(application, variables, tmp_path_factory.mktemp("replica")) as server:
+    """A second server, whose slow call lasts as long as a `during_slow_call` block."""
+    directory = tmp_path_factory.mktemp("replica")
+    gated = application.edited(directory / "gated", application.gate_slow_call)
+    with running(gated, variables, directory) as server:
         yield server
 
 
@@ -229,4 +236,49 @@ def test_server_survives_the_idle_limit(
     assert transfer.status() == 500
     assert server.post("/deposit/2/1") == 204
     assert database.balances() == [120, 101]
+    assert not database.lost_updates()
+
+
+@contextmanager
+def during_slow_call(replica: Server) -> Iterator[Visitor]:
+    """Hold an interest payment of 1 between its two transactions."""
+    gate = replica.directory / "gate"
+    visitor = replica.send("/interest/1")
+    until(gate.exists, "the slow call begins")
+    try:
+        yield visitor
+    finally:
+        gate.unlink()
+
+
+def test_slow_call_holds_the_lock_but_no_transaction(
+    replica: Server, database: Database, client: semanode.Client
+) -> None:
+    with during_slow_call(replica) as interest:
+        committed = database.connection.execute("SELECT resource, token FROM sema_fence").fetchall()
+        assert committed == [(ACCOUNT, holder(client).token)]
+        assert database.idle_transactions() == 0
+    assert interest.status() == 204
+    assert database.balances() == [101, 100]
+    assert not database.lost_updates()
+
+
+def test_slow_work_cannot_overwrite_its_successor(
+    server: Server, replica: Server, database: Database, client: semanode.Client
+) -> None:
+    with during_slow_call(replica) as interest:
+        client.force_release(ACCOUNT, holder(client).token).result()
+        assert server.post("/deposit/1/20") == 204
+    assert interest.status() == 503
+    assert database.balances() == [120, 100]
+    assert not database.lost_updates()
+
+
+def test_slow_work_reads_after_its_predecessor_commits(
+    server: Server, replica: Server, database: Database, client: semanode.Client
+) -> None:
+    with paused_holder(replica, server, database, client, "/interest/1") as visitors:
+        pass
+    assert [visitor.status() for visitor in visitors] == [204, 204]
+    assert database.balances() == [95, 105]  # the interest on 95 is rounded down to 0
     assert not database.lost_updates()

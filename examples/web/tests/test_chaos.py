@@ -9,7 +9,7 @@ import pytest
 from harness import EXAMPLES, Application, Database, environment, reserved_ports
 
 CHAOS = EXAMPLES / "chaos"
-REQUESTS = ["/deposit/1/100", "/transfer/1/2/7", "/transfer/2/1/3"]
+REQUESTS = ["/deposit/1/100", "/interest/1", "/transfer/1/2/7", "/transfer/2/1/3"]
 
 
 @pytest.mark.parametrize("fenced", [True, False], ids=["fenced", "unfenced"])
@@ -21,7 +21,7 @@ def test_chaos(binary: str, application: Application, database: Database, tmp_pa
     worker = [str(CHAOS / "worker.sh"), application.command, *REQUESTS]
     with reserved_ports(4) as base_port:
         run = subprocess.run(
-            [binary, "chaos", "--output", "json", "--check", check, "--", *worker],
+            [binary, "chaos", "--clock-tokens", "--output", "json", "--check", check, "--", *worker],
             cwd=application.directory,
             env=environment(database.url) | {"BASE_PORT": str(base_port)},
             stdout=subprocess.PIPE,

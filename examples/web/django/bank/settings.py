@@ -13,6 +13,6 @@ DATABASES = {
 }
 ALLOWED_HOSTS = ["127.0.0.1", "localhost"]
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
-INSTALLED_APPS = ["bank"]
+INSTALLED_APPS = ["bank", "semanode.django"]
 MIDDLEWARE = ["bank.locking.LockErrorMiddleware"]
 ROOT_URLCONF = "bank.views"
