@@ -66,6 +66,7 @@ var scenarios = []scenario{
 	{name: "FollowerCannotForward", run: followerCannotForward, target: nodes.Follower},
 	{name: "RecreatedCluster", run: recreatedCluster},
 	{name: "RestoredCluster", run: restoredCluster},
+	{name: "ClockTokens", run: clockTokens, cluster: nodes.Config{ClockTokens: true}},
 	{name: "DeadPooledConnections", run: deadPooledConnections},
 	{name: "NoListener", run: noListener},
 	{name: "MissingTLSSettings", run: missingTLSSettings},

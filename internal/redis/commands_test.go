@@ -181,6 +181,22 @@ func TestAllowPlainSet(t *testing.T) {
 	run(t, Config{AllowPlainSet: true}, func(_ *testing.T, g *gateway) { g.dial().play("SET k a => +OK") })
 }
 
+func TestClockTokensKeepAllDigits(t *testing.T) {
+	run(t, Config{}, func(_ *testing.T, g *gateway) {
+		const token = "1798635600482913"
+		const read = `local token = redis.call("sema.token", KEYS[1], "a") `
+		g.cluster.edit(func() { g.cluster.token = 1798635600482912 })
+		c := g.dial()
+		c.play("SET k a NX PX 1000 => +OK\nSEMA.TOKEN k a => :" + token)
+		c.eval(read+`return token`, ":"+token, "k")
+		c.eval(read+`return string.format("%d", token)`, "$"+token, "k")
+		c.eval(read+`return token - tonumber(ARGV[1])`, ":0", "k", token)
+		c.eval(read+`return tostring(token)`, "$1.7986356004829e+15", "k") // the documented exception
+		c.eval(read+`redis.call("del", KEYS[1]) return redis.call("set", KEYS[1], token, "NX", "PX", 1000)`, "+OK", "k")
+		c.play("GET k => $" + token)
+	})
+}
+
 func TestScripts(t *testing.T) {
 	run(t, Config{}, func(t *testing.T, g *gateway) {
 		c := g.dial()

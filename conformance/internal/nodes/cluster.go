@@ -46,6 +46,8 @@ type Config struct {
 	Metrics bool
 	// AccessTokens, if not empty, turns on access control. Each node accepts these tokens, and one for the suite.
 	AccessTokens []string
+	// ClockTokens starts the nodes with --clock-tokens.
+	ClockTokens bool
 	// Backup is the path of a backup from which to restore the nodes. If it is empty, they start without data.
 	Backup string
 }
@@ -184,6 +186,9 @@ func (n *Node) start(ctx context.Context, cfg Config, peers []string) error {
 		"--max-memory", cmp.Or(cfg.MaxMemory, "64MB"),
 	}
 	n.args = append(n.args, member...)
+	if cfg.ClockTokens {
+		n.args = append(n.args, "--clock-tokens")
+	}
 	if cfg.Metrics {
 		n.metricsAddr = loopback.FreeAddr()
 		n.args = append(n.args, "--metrics-addr", n.metricsAddr)
