@@ -36,6 +36,9 @@ func TestDocumentedSecureCluster(t *testing.T) {
 
 	expectContains(t, doc.run(doc.block("security.md", "--token-file billing.token")), "leader", "follower", "ACQUIRED")
 	expectContains(t, doc.run("semanode snapshot inspect sema.backup --holds"), "billing/1")
+	digits := doc.run(`semanode lock billing/3 --token-file billing.token --tls-ca ca.pem --endpoints ` +
+		doc.localize("10.0.0.1:7362") + ` -- sh -c 'echo ${#SEMA_TOKEN} digits'`)
+	expectContains(t, digits, "16 digits") // a clock token
 	expectContains(t, doc.run("semanode status --data-dir "+doc.data+"-n1"), "leader")
 	for i := range nodes {
 		acquire := doc.localize(fmt.Sprintf("semanode acquire --tls-ca ca.pem --endpoints 10.0.0.%d:7362 ", i+1))

@@ -7,6 +7,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -28,11 +30,12 @@ func TestDocumentedCommands(t *testing.T) {
 	dockertest.Docker(t, "cp", sh.container("n1")+":/semanode", sh.dir)
 	onHost := sh.docCommands("Connect from the host")
 	sh.wantOutput("holding the lock", onHost)
-	sh.wantOutput("backing up under token 2\nunder token 3\n", sh.docCommands("Run a job in a container"))
+	lastToken := sh.runJobs()
 
 	_, common, _ := strings.Cut(docpage.Commands(t, "../../docs/clients/cli.md", "Common commands")[0], "\n\n") // drop the lines that set the addresses
 	sh.run(`printf '#!/bin/sh\necho "$0 has run"\n' | tee backup.sh >export.sh; chmod +x backup.sh export.sh`)
-	sh.wantOutput("./backup.sh has run\n./export.sh has run\n", onHost+strings.Replace(common, "--token 42", "--token 7", 1))
+	acquired := fmt.Sprint("--token ", lastToken+4) // onHost and the two scripts take a token each before the acquire
+	sh.wantOutput("./backup.sh has run\n./export.sh has run\n", onHost+strings.Replace(common, "--token 42", acquired, 1))
 
 	sh.run(onHost + "semanode acquire kept --owner accounting --timeout 1h")
 	sh.run(sh.docCommands("Start Prometheus and Grafana"))
@@ -70,6 +73,18 @@ func TestDocumentedCommands(t *testing.T) {
 			t.Errorf("docker %s still shows\n%s", kind, left)
 		}
 	}
+}
+
+// runJobs checks that the documented jobs get clock tokens, and returns the last one.
+func (sh shell) runJobs() uint64 {
+	out := sh.run(sh.docCommands("Run a job in a container"))
+	match := regexp.MustCompile(`backing up under token \d{16}\nunder token (\d{16})\n`).FindStringSubmatch(out)
+	if match == nil {
+		sh.Fatalf("the jobs printed\n%s\nwant two clock tokens", out)
+	}
+	token, err := strconv.ParseUint(match[1], 10, 64)
+	testutil.Must(sh, err)
+	return token
 }
 
 // restoreFromSurvivor loses two volumes, and checks that a lock which is newer than the last backup survives.
@@ -161,6 +176,8 @@ func (sh shell) run(commands string) string {
 	cmd.Stderr = &stderr
 	cmd.WaitDelay = time.Second
 	cmd.Env = append(sh.env(), "PATH="+sh.dir+":"+os.Getenv("PATH"))
+	// Compose reads the documented override file by itself only if COMPOSE_FILE is unset.
+	cmd.Env = append(cmd.Env, "COMPOSE_FILE="+sh.files+":compose.override.yaml")
 	out, err := cmd.Output()
 	if err != nil {
 		sh.Fatalf("%s\n%v\n%s%s", commands, err, out, &stderr)

@@ -124,6 +124,19 @@ func TestCertificateCoversAllAddresses(t *testing.T) {
 	}
 }
 
+func TestClockTokensAreOptIn(t *testing.T) {
+	for values, want := range map[string]bool{
+		allFeatures:        false,
+		"clockTokens=null": false, // as after an upgrade that reuses the values of an older chart
+		"clockTokens=true": true,
+	} {
+		args := only[*appsv1.StatefulSet](t, render(t, values)).Spec.Template.Spec.Containers[0].Args
+		if got := slices.Contains(args, "--clock-tokens"); got != want {
+			t.Errorf("%s: the nodes have --clock-tokens: %v, want %v", values, got, want)
+		}
+	}
+}
+
 // The upgrade check relies on the hash to detect whether pods restart.
 func TestTemplateHashChangesOnlyWithPods(t *testing.T) {
 	before := only[*appsv1.StatefulSet](t, render(t)).Spec.Template

@@ -39,6 +39,14 @@ func (h *host) docs(section string) []string {
 	return h.Commands("docs/operating/helm.md", section)
 }
 
+// installForOldRelease returns the documented installation with existing certificates, without the value that older
+// charts and images reject. It also omits the creation of the namespace, which the host already has.
+func (h *host) installForOldRelease() string {
+	h.t.Helper()
+	omit := strings.NewReplacer("kubectl create namespace sema\n", "", " --set clockTokens=true", "")
+	return omit.Replace(h.docs("Certificates without cert-manager")[0])
+}
+
 func (h *host) done(step string) {
 	h.t.Helper()
 	h.t.Logf("%5.1f s  %s", time.Since(h.began).Seconds(), step)

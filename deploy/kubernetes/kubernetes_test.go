@@ -98,6 +98,15 @@ func settings(set *appsv1.StatefulSet, pod string) map[string]string {
 	return flags
 }
 
+func TestClockTokensAreOptIn(t *testing.T) {
+	for dir, want := range map[string]bool{"base": false, "example": false, "testdata/clock-tokens": true} {
+		set := only[*appsv1.StatefulSet](t, build(t, dir), "semanode")
+		if _, got := settings(set, "semanode-0")["clock-tokens"]; got != want {
+			t.Errorf("%s: the nodes have --clock-tokens: %v, want %v", dir, got, want)
+		}
+	}
+}
+
 func TestObjectReferencesResolve(t *testing.T) {
 	for _, dir := range []string{"base", "example"} {
 		t.Run(dir, func(t *testing.T) {

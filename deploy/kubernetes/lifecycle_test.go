@@ -15,6 +15,7 @@ func TestLifecycle(t *testing.T) {
 	h := newHost(t)
 	h.Copy("deploy/kubernetes")
 	h.Publish("v1.0.0", "v1.0.1")
+	h.Edit(overlay, "components:\n", "components:\n  - ../components/clock-tokens\n")
 	h.install()
 	clients := h.startLoad()
 	h.runJob()
@@ -59,8 +60,8 @@ func (h *host) runJob() {
 		kubectl apply -f deploy/kubernetes/example/cronjob.yaml
 		kubectl create job --from=cronjob/nightly-backup now
 		kubectl wait --for=condition=complete job/now --timeout=4m`, h.Registry))
-	if log := h.Run("kubectl logs job/now"); !regexp.MustCompile(`(?s)token \d+.*nightly-backup`).MatchString(log) {
-		h.t.Errorf("the job's log lacks its token or the lock's name:\n%s", log)
+	if log := h.Run("kubectl logs job/now"); !regexp.MustCompile(`(?s)token \d{16}.*nightly-backup`).MatchString(log) {
+		h.t.Errorf("the job's log lacks a clock token or the lock's name:\n%s", log)
 	}
 	h.done("job completed")
 }

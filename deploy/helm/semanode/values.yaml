@@ -20,6 +20,10 @@ replicas: 3
 # It is part of the cluster's identity, and cannot change after the installation.
 initialMembers: 3
 
+# Starts the fencing tokens at the current time, above those of earlier clusters. Recommended for a new cluster.
+# It cannot be undone, and the tokens need 64-bit columns.
+clockTokens: false
+
 # Kubernetes does not allow these to change after the installation.
 storage:
   # Empty selects the default storage class. The disk's sync latency determines lock latency.
@@ -64,7 +68,7 @@ backup:
 
 # Makes each pod wait for a backup on its standard input. Turn it off once the nodes are running.
 restore: false
-# More flags for "semanode snapshot restore", for example: [--generation=100]
+# More flags for "semanode snapshot restore", for example: [--drop-holds]
 restoreArgs: []
 # The namespace in which the cluster was created, if you have moved its volumes to another one.
 originalNamespace: ""

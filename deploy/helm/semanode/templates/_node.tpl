@@ -49,6 +49,9 @@ spec:
         # Pods that scaling up may add. They do not have to exist.
         - --join={{ $name }}-3.{{ $name }}:7373,{{ $name }}-4.{{ $name }}:7373
         {{- end }}
+        {{- if .Values.clockTokens }}
+        - --clock-tokens
+        {{- end }}
         {{- if .Values.tls.enabled }}
         - --peer-tls-ca=/tls/ca.crt
         - --tls-client-ca=/tls/ca.crt
