@@ -1,4 +1,4 @@
--- Each run needs new data, because the tokens of a new cluster start at 1.
+-- Each run starts with new data, so that the check counts only its deposits.
 DROP TABLE IF EXISTS account, ledger;
 
 -- Each deposit adds 1 to the balance and a row to the ledger, in one transaction.
