@@ -7,6 +7,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.stream.Stream;
 import org.hibernate.SessionEventListener;
+import org.hibernate.engine.spi.CascadeStyle;
 import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.SessionImplementor;
 import org.hibernate.type.OneToOneType;
@@ -74,7 +75,7 @@ final class HibernateFence {
     }
 
     private void rejectPendingChanges(Hold hold) {
-        if (entries().anyMatch(HibernateFence::hasChangedOneToOne) || session.isDirty()) {
+        if (entries().anyMatch(this::hasChangedOneToOne) || session.isDirty()) {
             throw new InvalidRequestException(
                     "JpaFence.advance found pending changes, which may be based on stale data: roll back, and check"
                             + " the token of lock " + Text.quote(hold.name()) + " before changing any entity",
@@ -82,8 +83,11 @@ final class HibernateFence {
         }
     }
 
-    /** Session.isDirty ignores an association without a column, although a flush would cascade along it. */
-    private static boolean hasChangedOneToOne(Map.Entry<Object, EntityEntry> managed) {
+    /**
+     * Session.isDirty ignores an association without a column, although a flush would cascade along it. A flush does
+     * not update its loaded state, so a difference alone does not show that a change is pending.
+     */
+    private boolean hasChangedOneToOne(Map.Entry<Object, EntityEntry> managed) {
         EntityEntry entry = managed.getValue();
         Object[] loaded = entry.getLoadedState();
         if (loaded == null) {
@@ -91,8 +95,15 @@ final class HibernateFence {
         }
         Object[] current = entry.getPersister().getValues(managed.getKey());
         Type[] types = entry.getPersister().getPropertyTypes();
+        CascadeStyle[] cascades = entry.getPersister().getPropertyCascadeStyles();
         for (int i = 0; i < types.length; i++) {
-            if (types[i] instanceof OneToOneType && current[i] != loaded[i]) {
+            boolean replaced = types[i] instanceof OneToOneType && current[i] != loaded[i];
+            if (!replaced) {
+                continue;
+            }
+            boolean unsaved = current[i] != null && !session.contains(current[i]);
+            boolean orphaned = cascades[i].hasOrphanDelete() && loaded[i] != null && session.contains(loaded[i]);
+            if (unsaved || orphaned) {
                 return true;
             }
         }
@@ -107,7 +118,8 @@ final class HibernateFence {
         for (Object entity : entities) {
             if (!session.contains(entity)) {
                 throw new InvalidRequestException(
-                        "JpaFence.advance could not refresh an instance of " + entity.getClass().getName()
+                        "JpaFence.advance could not refresh an instance of "
+                                + entity.getClass().getName()
                                 + ", so its changes would be lost: roll back, and load it after the token check",
                         hold.name());
             }

@@ -14,6 +14,7 @@ import jakarta.persistence.ManyToOne;
 import jakarta.persistence.OneToMany;
 import jakarta.persistence.OneToOne;
 import jakarta.persistence.PersistenceException;
+import jakarta.persistence.Version;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;
@@ -44,12 +45,15 @@ import org.springframework.orm.jpa.SharedEntityManagerCreator;
 /** The tests load entities before their transaction begins, as a request does with Spring's open-in-view. */
 @Tag("databases")
 @ParameterizedClass
-@EnumSource(names = {"POSTGRES", "MYSQL"}, value = Database.Server.class)
+@EnumSource(
+        names = {"POSTGRES", "MYSQL"},
+        value = Database.Server.class)
 final class JpaFenceTest extends RealNodeFixture {
     @Entity(name = "wallet")
     @Cache(usage = CacheConcurrencyStrategy.NONSTRICT_READ_WRITE)
     static class Wallet {
-        @Id long id;
+        @Id
+        long id;
 
         long balance;
 
@@ -60,7 +64,7 @@ final class JpaFenceTest extends RealNodeFixture {
         @OneToMany(mappedBy = "wallet", cascade = CascadeType.ALL, orphanRemoval = true)
         List<Payment> payments = new ArrayList<>();
 
-        @OneToOne(mappedBy = "wallet", cascade = CascadeType.PERSIST)
+        @OneToOne(mappedBy = "wallet", cascade = CascadeType.PERSIST, orphanRemoval = true)
         Card card;
 
         long getBalance() {
@@ -70,18 +74,25 @@ final class JpaFenceTest extends RealNodeFixture {
 
     @Entity(name = "payment")
     static class Payment {
-        @Id long id;
+        @Id
+        long id;
 
         long amount;
 
-        @ManyToOne Wallet wallet;
+        @Version
+        long version;
+
+        @ManyToOne
+        Wallet wallet;
     }
 
     @Entity(name = "card")
     static class Card {
-        @Id long id;
+        @Id
+        long id;
 
-        @OneToOne Wallet wallet;
+        @OneToOne
+        Wallet wallet;
     }
 
     private static Database database;
@@ -98,11 +109,17 @@ final class JpaFenceTest extends RealNodeFixture {
         database = new Database(server);
         Configuration configuration = new Configuration();
         List.of(Wallet.class, Payment.class, Card.class).forEach(configuration::addAnnotatedClass);
-        configuration.getProperties().putAll(Map.of(
-                "jakarta.persistence.nonJtaDataSource", database.dataSource(),
-                "hibernate.hbm2ddl.auto", "create-only",
-                "hibernate.cache.region.factory_class", new MapCache(),
-                "hibernate.cache.use_query_cache", "true"));
+        configuration
+                .getProperties()
+                .putAll(Map.of(
+                        "jakarta.persistence.nonJtaDataSource",
+                        database.dataSource(),
+                        "hibernate.hbm2ddl.auto",
+                        "create-only",
+                        "hibernate.cache.region.factory_class",
+                        new MapCache(),
+                        "hibernate.cache.use_query_cache",
+                        "true"));
         factory = configuration.buildSessionFactory();
     }
 
@@ -119,9 +136,10 @@ final class JpaFenceTest extends RealNodeFixture {
         for (String table : List.of("card", "payment", "wallet_limits", "wallet", "sema_fence")) {
             database.execute("DELETE FROM " + table);
         }
-        database.execute("INSERT INTO wallet (id, balance) VALUES (1, 0)");
+        database.execute("INSERT INTO wallet (id, balance) VALUES (1, 0), (2, 0)");
         database.execute("INSERT INTO wallet_limits (wallet_id, limits) VALUES (1, 0)");
-        database.execute("INSERT INTO payment (id, wallet_id, amount) VALUES (1, 1, 0)");
+        database.execute("INSERT INTO payment (id, wallet_id, amount, version) VALUES (1, 1, 0, 0)");
+        database.execute("INSERT INTO card (id, wallet_id) VALUES (1, 1)");
         factory.getCache().evictAllRegions();
         session = factory.openSession();
         hold = lock.acquire();
@@ -138,7 +156,6 @@ final class JpaFenceTest extends RealNodeFixture {
 
     @Test
     void loadedEntitiesAreRefreshedAndStayManaged() throws SQLException {
-        database.execute("INSERT INTO card (id, wallet_id) VALUES (1, 1)");
         Wallet wallet = wallet(session);
         Payment payment = wallet.payments.get(0);
         assertThat(wallet.limits).containsExactly(0L);
@@ -150,7 +167,7 @@ final class JpaFenceTest extends RealNodeFixture {
         payment.amount++;
         session.getTransaction().commit();
 
-        assertThat(stored("balance FROM wallet")).isEqualTo(11);
+        assertThat(stored("balance FROM wallet WHERE id = 1")).isEqualTo(11);
         assertThat(stored("sum(limits) FROM wallet_limits")).isEqualTo(11);
         assertThat(stored("amount FROM payment")).isEqualTo(11);
         assertThat(database.tokens()).containsEntry(name, hold.token());
@@ -186,9 +203,12 @@ final class JpaFenceTest extends RealNodeFixture {
                 named("remove", manager -> manager.remove(wallet(manager))),
                 named("element", manager -> wallet(manager).limits.add(1L)),
                 named("replaced collection", manager -> wallet(manager).limits = new ArrayList<>()),
-                named("child in an unloaded collection", manager -> wallet(manager).payments.add(new Payment())),
+                named(
+                        "child in an unloaded collection",
+                        manager -> wallet(manager).payments.add(new Payment())),
                 named("orphan", manager -> wallet(manager).payments.clear()),
-                named("inverse one-to-one", manager -> wallet(manager).card = new Card()));
+                named("new one-to-one", manager -> manager.find(Wallet.class, 2L).card = new Card()),
+                named("orphaned one-to-one", manager -> wallet(manager).card = null));
     }
 
     @ParameterizedTest
@@ -204,15 +224,27 @@ final class JpaFenceTest extends RealNodeFixture {
         assertThat(session.getTransaction().getRollbackOnly()).isTrue();
     }
 
+    @ParameterizedTest
+    @MethodSource("changes")
+    void committedChangeIsNoLongerPending(Consumer<EntityManager> change) {
+        beginFenced();
+        change.accept(session);
+        session.getTransaction().commit();
+
+        beginFenced();
+    }
+
     static Stream<Named<ToLongFunction<EntityManager>>> cachedReads() {
         return Stream.of(
                 named("find", manager -> wallet(manager).balance),
                 named("find with hints", manager -> manager.find(Wallet.class, 1L, Map.of("other", 1)).balance),
                 named("proxy", manager -> manager.getReference(Wallet.class, 1L).getBalance()),
                 named("collection", manager -> wallet(manager).limits.get(0)),
-                named("query", manager -> manager.createQuery("SELECT balance FROM wallet", Long.class)
-                        .setHint("org.hibernate.cacheable", true)
-                        .getSingleResult()));
+                named(
+                        "query",
+                        manager -> manager.createQuery("SELECT balance FROM wallet WHERE id = 1", Long.class)
+                                .setHint("org.hibernate.cacheable", true)
+                                .getSingleResult()));
     }
 
     @ParameterizedTest
@@ -220,7 +252,8 @@ final class JpaFenceTest extends RealNodeFixture {
     void secondLevelCacheIsBypassed(ToLongFunction<EntityManager> read) throws SQLException {
         factory.inTransaction(other -> assertThat(read.applyAsLong(other)).isZero());
         setAllTo(10);
-        factory.inTransaction(other -> assertThat(read.applyAsLong(other)).as("the cached value").isZero());
+        factory.inTransaction(other ->
+                assertThat(read.applyAsLong(other)).as("the cached value").isZero());
 
         beginFenced();
         assertThat(read.applyAsLong(session)).isEqualTo(10);
@@ -234,7 +267,7 @@ final class JpaFenceTest extends RealNodeFixture {
         assertThat(flushedBalance()).isZero();
 
         session.getTransaction().commit();
-        assertThat(stored("balance FROM wallet")).isEqualTo(1);
+        assertThat(stored("balance FROM wallet WHERE id = 1")).isEqualTo(1);
     }
 
     @Test
@@ -284,7 +317,7 @@ final class JpaFenceTest extends RealNodeFixture {
 
         wallet.balance++;
         assertThatThrownBy(session.getTransaction()::commit).isInstanceOf(PersistenceException.class);
-        assertThat(stored("balance FROM wallet")).isEqualTo(10);
+        assertThat(stored("balance FROM wallet WHERE id = 1")).isEqualTo(10);
     }
 
     private void beginFenced() {
@@ -293,7 +326,7 @@ final class JpaFenceTest extends RealNodeFixture {
     }
 
     private long flushedBalance() {
-        return session.doReturningWork(tx -> Database.number(tx, "SELECT balance FROM wallet"));
+        return session.doReturningWork(tx -> Database.number(tx, "SELECT balance FROM wallet WHERE id = 1"));
     }
 
     private void commitLaterToken() throws SQLException {
@@ -311,7 +344,7 @@ final class JpaFenceTest extends RealNodeFixture {
     private static void setAllTo(long value) throws SQLException {
         database.execute("UPDATE wallet SET balance = " + value);
         database.execute("UPDATE wallet_limits SET limits = " + value);
-        database.execute("UPDATE payment SET amount = " + value);
+        database.execute("UPDATE payment SET version = version + 1, amount = " + value);
     }
 
     private static long stored(String selection) throws SQLException {

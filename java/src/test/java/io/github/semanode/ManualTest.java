@@ -173,8 +173,9 @@ final class ManualTest {
                 return 10;
             };
             LongUnaryOperator loseLockToRival = balance -> {
-                loseLock.applyAsLong(balance);
-                assertThat(start(() -> call(service, bean, "credit", 7L, loseLock))).succeedsWithin(Await.LIMIT);
+                assertDoesNotThrow(() -> LocalCluster.shared().cli("release", "account/7", "--force"));
+                assertThat(start(() -> call(service, bean, "credit", 7L, loseLock)))
+                        .succeedsWithin(Await.LIMIT);
                 return 1;
             };
             assertThatThrownBy(() -> call(service, bean, "credit", 7L, loseLockToRival))
@@ -194,7 +195,8 @@ final class ManualTest {
         EntityManagerFactory factory = setup.getObject();
         context.registerBean(EntityManagerFactory.class, () -> factory);
         context.registerBean(EntityManager.class, () -> SharedEntityManagerCreator.createSharedEntityManager(factory));
-        context.registerBean(TransactionTemplate.class, () -> new TransactionTemplate(new JpaTransactionManager(factory)));
+        context.registerBean(
+                TransactionTemplate.class, () -> new TransactionTemplate(new JpaTransactionManager(factory)));
         context.registerBean(
                 "stoppedClock",
                 Sema.class,

@@ -42,7 +42,9 @@ class MarkDoneTest extends RealNodeFixture {
             hold.markDone();
             return CompletableFuture.completedFuture(7);
         };
-        assertThat(lock.callAsync(block, Runnable::run)).succeedsWithin(Await.LIMIT).isEqualTo(7);
+        assertThat(lock.callAsync(block, Runnable::run))
+                .succeedsWithin(Await.LIMIT)
+                .isEqualTo(7);
         assertThat(warnings.await()).hasSize(1);
     }
 

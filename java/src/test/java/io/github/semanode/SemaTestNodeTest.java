@@ -43,6 +43,19 @@ class SemaTestNodeTest {
     }
 
     @Test
+    void clockTokensRiseFromOneNodeToTheNext() throws Exception {
+        long previous = Integer.MAX_VALUE;
+        for (int i = 0; i < 2; i++) {
+            try (SemaTestNode node = SemaTestNode.start("--clock-tokens");
+                    Hold hold = node.client().lock("report").acquire()) {
+                assertThat(hold.token()).isGreaterThan(previous);
+                assertThat(hold.fence()).isEqualTo(Long.toString(hold.token()));
+                previous = hold.token();
+            }
+        }
+    }
+
+    @Test
     void takenPortIsRetriedAFewTimes() throws Exception {
         Path executable = script("echo >>\"$0.started\"; echo 'address already in use'; exit 1");
         assertThatThrownBy(() -> SemaTestNode.start(executable)).hasMessageContaining("already in use");
