@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from databases.drivers import django_database, engine_options
-from databases.harness import POSTGRES, SERVERS, SQLITE, Database
+from databases.harness import POSTGRES, SERVERS, SQLITE, Database, overlap
 from databases.models import django_model, sqlalchemy_model
 
 from semanode import Lock, StaleToken, fence
@@ -65,6 +65,30 @@ def test_sqlalchemy_deposit_is_fenced_and_survives_late_loss(
         session.get(sqlalchemy_model(), 1)
         event.listen(session, "after_flush", lambda *_: fake.lose("account/1"))
         check_deposit(database, partial(deposit, session))
+
+
+@pytest.mark.parametrize("code", [DJANGO, SQLALCHEMY], ids=["django", "sqlalchemy"])
+def test_deposit_of_paused_holder_is_kept(database: Database, fake: FakeCluster, engine: Any, code: str) -> None:
+    if database.server == SQLITE:
+        pytest.skip("SQLite does not show which connections wait")
+    from sqlalchemy import orm
+
+    def write(value: int, pause: Callable[[], None]) -> None:
+        class Amount:
+            def __radd__(self, balance: int) -> int:  # runs between the read and the write
+                pause()
+                return balance + value
+
+        if code == DJANGO:
+            with django_database(database):
+                run(code, client=fake.client(), Account=django_model())["deposit"](1, Amount())
+        else:
+            with orm.Session(engine) as session:
+                run(code, client=fake.client(), Account=sqlalchemy_model())["deposit"](session, 1, Amount())
+
+    end_lock = partial(fake.lose, "account/1")
+    assert overlap(database, "account/1", end_lock, partial(write, 1), partial(write, 10)) == [None, None]
+    assert database.balances() == [11, 0]
 
 
 def test_bind_of_flask_model_is_fenced(database: Database, acquire: Callable[..., Lock]) -> None:
