@@ -41,6 +41,7 @@ func TestFencingProgramsAreCopiesOfTestedOnes(t *testing.T) {
 	hasOwnTests := map[string]bool{
 		"docs/guides/fencing.md":        true,
 		"docs/guides/fencing-sql.md":    true,
+		"docs/guides/fencing-python.md": true,
 		"docs/guides/fencing-shared.md": true,
 		"docs/guides/web.md":            true,
 		"docs/guides/fencing-go.md":     true,
