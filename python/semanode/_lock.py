@@ -142,7 +142,8 @@ class Lock:
         """
         if _caller.outlived(self):  # the object is shared, and any entry is that of its next holder
             raise NotHeld("the lock was released after this thread or task had started under it", name=self.name)
-        self._entry_to_end(blocks=True).done = True
+        runs_under_lock = bool(self._in_context())  # any other caller may have left its own block already
+        self._entry_to_end(blocks=runs_under_lock).done = True
 
     @property
     def lost(self) -> LossEvent:

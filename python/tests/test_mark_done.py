@@ -107,3 +107,21 @@ def test_earlier_holder_cannot_mark_next_one(lock: Lock, lose: Lose) -> None:
         with pytest.raises(NotHeld):
             earlier.run(lock.mark_done)
         lose()
+
+
+async def test_task_that_left_its_block_cannot_mark_next_holder(lock: Lock) -> None:
+    entered, finish = asyncio.Event(), asyncio.Event()
+
+    async def hold() -> None:
+        async with lock:
+            entered.set()
+            await finish.wait()
+
+    async with lock:
+        pass
+    holder = asyncio.create_task(hold())
+    await entered.wait()
+    with pytest.raises(NotHeld):
+        lock.mark_done()
+    finish.set()
+    await holder
