@@ -189,7 +189,7 @@ public final class NamedLock {
      * fail, and that interrupt is cleared before this method returns.
      *
      * @throws LockLostException if the lock was lost before the block ended, or if the block failed after that
-     *     interrupt. The block's exception is then attached as a suppressed one.
+     *     interrupt. The block's exception is then attached as a suppressed one. See also {@link Hold#markDone}.
      * @throws InvalidRequestException if the block returns an unfinished future, or if the thread would wait for
      *     itself as described for {@link #acquire}
      */
