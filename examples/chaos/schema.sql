@@ -2,7 +2,7 @@
 DROP TABLE IF EXISTS account, ledger;
 
 -- Each deposit adds 1 to the balance and a row to the ledger, in one transaction.
-CREATE TABLE account (balance bigint NOT NULL);
+CREATE TABLE account (balance bigint NOT NULL, id bigint PRIMARY KEY DEFAULT 1);
 CREATE TABLE ledger (amount bigint NOT NULL);
 INSERT INTO account VALUES (0);
 

@@ -16,10 +16,10 @@ import org.springframework.scheduling.annotation.Scheduled;
 public class Worker {
     private static final Logger log = LoggerFactory.getLogger(Worker.class);
 
-    private final Account account;
+    private final Deposits deposits;
 
-    Worker(Account account) {
-        this.account = account;
+    Worker(Deposits deposits) {
+        this.deposits = deposits;
     }
 
     public static void main(String[] args) {
@@ -33,11 +33,11 @@ public class Worker {
     }
 
     @Scheduled(fixedDelay = 1)
-    void deposit() {
+    void deposit() throws InterruptedException {
         try {
-            log.info("wrote balance {}", account.deposit());
+            log.info("wrote balance {}", deposits.deposit());
         } catch (LockLostException e) { // includes StaleTokenException
-            log.warn("rolled back: {}", e.getMessage());
+            log.warn("deposit failed: {}", e.getMessage());
         }
     }
 }
