@@ -94,7 +94,7 @@ func (c *Cluster) newClient(name string, seed uint64, endpoints []string) (cl *C
 }
 
 // connect returns a new connection to the cluster from a client's machine.
-func (c *Cluster) connect(cl *Client, endpoints []string) (*client.Client, error) {
+func (c *Cluster) connect(cl *Client, endpoints []string, overrides ...grpc.DialOption) (*client.Client, error) {
 	cfg := client.Config{
 		Endpoints:  endpoints,
 		LookupHost: func(context.Context, string) ([]string, error) { return nil, errNoDNS },
@@ -105,6 +105,7 @@ func (c *Cluster) connect(cl *Client, endpoints []string) (*client.Client, error
 			grpc.WithStreamInterceptor(cl.calls.Stream),
 		},
 	}
+	cfg.DialOptions = append(cfg.DialOptions, overrides...)
 	if c.tuneClient != nil {
 		c.tuneClient(cl.Name, &cfg)
 	}

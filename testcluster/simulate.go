@@ -137,8 +137,9 @@ type simulation struct {
 
 	ctx        context.Context // canceled at the first failure
 	abort      context.CancelFunc
-	effectLock chan struct{} // serializes effects; unlike a mutex, it does not stop virtual time
-	sentStale  atomic.Bool   // a stale effect has reached its resource
+	effectLock chan struct{}  // serializes effects; unlike a mutex, it does not stop virtual time
+	sentStale  atomic.Bool    // a stale effect has reached its resource
+	stopping   sync.WaitGroup // waits for programs to return
 
 	// The timeline's mutex guards these fields.
 	trap    *trap
@@ -170,11 +171,10 @@ func (s *simulation) run(t *testing.T) ExerciseReport {
 	nemesis := s.injectFaults()
 	s.checkProgress()
 
-	var stopping sync.WaitGroup
 	for _, h := range hosts {
-		stopping.Go(h.stopProgram)
+		s.stopping.Go(func() { h.stopProgram(h.process) })
 	}
-	stopping.Wait()
+	s.stopping.Wait()
 	s.c.close()
 	<-time.After(s.patience()) // goroutines that are only waiting for a timer are not leaked
 	return s.conclude(nemesis, s.checkConclusive)

@@ -59,10 +59,14 @@ func (s *simulation) injectFaults() *nemesis {
 // job. Those that follow only a start or a takeover may never recur.
 func (s *simulation) injectBeforeRareEffects(ctx context.Context) {
 	lacksFault := func(e *pendingEffect) bool { return s.kinds[e.kind] < len(replicaFaults) }
-	for len(s.rareKinds()) > 0 {
-		e := s.awaitEffect(ctx, patience, lacksFault)
+	for {
+		timeout := patience
+		if len(s.rareKinds()) == 0 {
+			timeout -= s.elapsed() // a job may not have had its first run yet
+		}
+		e := s.awaitEffect(ctx, timeout, lacksFault)
 		if e == nil {
-			s.outOfTime = ctx.Err() == context.DeadlineExceeded
+			s.outOfTime = ctx.Err() == context.DeadlineExceeded && len(s.rareKinds()) > 0
 			return
 		}
 		s.injectBefore(e)
@@ -195,7 +199,8 @@ func (s *simulation) runEffect(e *pendingEffect) {
 func (s *simulation) killReplica(e *pendingEffect) {
 	h := e.replica.host
 	s.record(&e.replica.actor, "is killed before %q", e.what)
-	h.kill(e.replica, e.release)
+	h.kill()
+	e.release()
 	s.sleepUpTo(s.takeoverTime())
 	h.start()
 }

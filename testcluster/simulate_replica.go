@@ -2,9 +2,13 @@ package testcluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"sync/atomic"
 	"time"
+
+	"google.golang.org/grpc"
 
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
@@ -83,7 +87,7 @@ func (r *Replica) beginEffect() bool {
 // the state that caused it.
 func (r *Replica) killed() bool { return r.process.killed.Load() || r.host.sim.ctx.Err() != nil }
 
-// replicaHost is a machine that runs the program. Its methods must not be called concurrently.
+// replicaHost is a machine that runs the program. Only one goroutine may start, shut down and kill it.
 type replicaHost struct {
 	sim     *simulation
 	id      string
@@ -138,7 +142,7 @@ func (h *replicaHost) start() {
 func (h *replicaHost) runProgram(ctx context.Context, p *process) (err error) {
 	s := h.sim
 	r := &Replica{ID: h.id, actor: actor{h.id}, host: h, process: p}
-	if r.Node, r.Client, err = h.connect(); err != nil {
+	if r.Node, r.Client, err = h.connect(p); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -164,9 +168,16 @@ func (h *replicaHost) runProgram(ctx context.Context, p *process) (err error) {
 	return nil
 }
 
-func (h *replicaHost) connect() (*cluster.Node, *client.Client, error) {
+func (h *replicaHost) connect(p *process) (*cluster.Node, *client.Client, error) {
 	if h.machine == nil {
-		cl, err := h.sim.c.connect(h.client, endpoints(h.sim.c.IDs()))
+		dial := func(ctx context.Context, addr string) (net.Conn, error) {
+			conn, err := h.client.net.Dial(ctx, addr)
+			if err == nil && p.killed.Load() {
+				return nil, errors.Join(errReplicaEnded, conn.Close())
+			}
+			return conn, err
+		}
+		cl, err := h.sim.c.connect(h.client, endpoints(h.sim.c.IDs()), grpc.WithContextDialer(dial))
 		return nil, cl, err
 	}
 	node := h.machine.running()
@@ -176,12 +187,12 @@ func (h *replicaHost) connect() (*cluster.Node, *client.Client, error) {
 	return node, node.Client(), nil
 }
 
-// stopProgram cancels the program's context, and waits for it to return.
-func (h *replicaHost) stopProgram() {
+// stopProgram cancels a program's context, and waits for it to return.
+func (h *replicaHost) stopProgram(p *process) {
 	s := h.sim
-	h.process.cancel()
+	p.cancel()
 	select {
-	case <-h.process.done:
+	case <-p.done:
 	case <-s.ctx.Done(): // the run has already failed
 	case <-time.After(s.patience()):
 		s.fail(fmt.Errorf("the program of %s has not returned %v after its context was canceled: "+
@@ -191,7 +202,7 @@ func (h *replicaHost) stopProgram() {
 
 // shutDown stops the program and then its node, as a deployment does.
 func (h *replicaHost) shutDown() {
-	h.stopProgram()
+	h.stopProgram(h.process)
 	if h.machine == nil {
 		return
 	}
@@ -201,19 +212,18 @@ func (h *replicaHost) shutDown() {
 }
 
 // kill ends the process as SIGKILL does. Goroutines cannot be killed, so it cuts them off from the cluster and from
-// effects, and cancels their context. Deferred calls thus release no lock. unblock is called once they are cut off.
-func (h *replicaHost) kill(r *Replica, unblock func()) {
-	h.process.killed.Store(true)
+// effects, and cancels their context. Deferred calls thus release no lock. They may keep trying, so kill does not wait.
+func (h *replicaHost) kill() {
+	p := h.process
+	p.killed.Store(true)
 	if h.machine != nil {
 		h.gate.Shut() // keeps the node from committing anything until it is killed
-		h.process.cancel()
+		p.cancel()
 		h.machine.kill(false)
 	} else {
 		h.client.net.Down()
-		defer h.client.net.Up()
-		h.process.cancel()
+		h.client.net.Up() // resets the connections
 	}
-	_ = r.Client.Close() // ends retries, which would delay the restart
-	unblock()
-	h.stopProgram()
+	p.cancel()
+	h.sim.stopping.Go(func() { h.stopProgram(p) })
 }

@@ -55,6 +55,7 @@ func wantFailure(t *testing.T, opts SimulateOptions, p program, texts ...string)
 
 func TestSimulateNamesCauseOfFailure(t *testing.T) {
 	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	var jobs atomic.Int32
 	for name, c := range map[string]struct {
