@@ -23,7 +23,7 @@ func run(ctx context.Context, addr string) error {
 	node, err := cluster.Open(ctx, cluster.Config{
 		ID: "n1", DataDir: "sema-data", RaftAddr: addr,
 		Peers:                 []cluster.Peer{{ID: "n1", Addr: addr}},
-		ListenBeforeBootstrap: true, // needed if other nodes may join later
+		ListenBeforeBootstrap: true, // needed if this cluster of one may grow
 	})
 	if err != nil {
 		return err
