@@ -2,6 +2,7 @@ package compat_test
 
 import (
 	"encoding/json"
+	"os"
 	"reflect"
 	"strings"
 	"syscall"
@@ -63,6 +64,49 @@ func checkRollback(t *testing.T, to release) {
 		}
 		last = got.token()
 		p.Stop(syscall.SIGTERM)
+	}
+}
+
+// TestRollbackWithClockTokens checks that a release without clock tokens runs until they are enabled, and then stops.
+func TestRollbackWithClockTokens(t *testing.T) {
+	t.Parallel()
+	oldProgram := release{commit: "c558840e"}.program(t)
+	program := currentProgram(t)
+	c := startMixed(t, current, nil, nil)
+	nextToken := func() uint64 {
+		defer c.lock(program, "job").Stop(syscall.SIGTERM)
+		return c.get("job").token()
+	}
+	nextToken()
+	c.restart(2, oldProgram)
+	c.node = []string{"--clock-tokens"}
+	c.restart(0, program)
+	c.restart(1, program)
+	c.makeLeader(0)
+	const large = 1 << 50
+	if got := nextToken(); got >= large {
+		t.Errorf("got token %d while a released node is a member", got)
+	}
+	c.expectRunning(2)
+	c.processes[2].Stop(syscall.SIGTERM)
+	before := t.TempDir()
+	testutil.Must(t, os.CopyFS(before, os.DirFS(c.dirs[2])))
+	c.launch(2, program)
+	testutil.Until(t, "the tokens rise", func() bool { return nextToken() >= large })
+	c.makeLeader(2) // so that it has the entry
+	c.processes[2].Stop(syscall.SIGTERM)
+
+	// The release finds the entry on its disk, or receives it from the leader.
+	c.node = nil
+	for _, dir := range []string{c.dirs[2], before} {
+		c.dirs[2] = dir
+		c.launch(2, oldProgram)
+		old := c.processes[2]
+		c.processes[2] = nil // it is expected to exit
+		testutil.Until(t, "the released node has stopped", func() bool { return !old.Running() })
+		if log := old.Stderr.String(); !strings.Contains(log, "written by a newer version") {
+			t.Errorf("the released node stopped for another reason:\n%s", log)
+		}
 	}
 }
 

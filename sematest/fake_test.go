@@ -193,3 +193,18 @@ func TestMisuseFailsTheTest(t *testing.T) {
 		t.Errorf("got %d errors, want 3", c.n)
 	}
 }
+
+func TestEnableClockTokens(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := sematest.New(t)
+		locks.EnableClockTokens()
+		want := uint64(time.Now().UnixMicro())
+		for _, name := range []string{"a", "b"} {
+			want++
+			if got, err := locks.Acquire(t.Context(), name, "alice", time.Minute); err != nil || got.Token != want {
+				t.Errorf("%s: got token %d and %v, want %d", name, got.Token, err, want)
+			}
+			locks.Advance(time.Second)
+		}
+	})
+}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 	"github.com/semanode/sema/testcluster/history"
@@ -26,7 +27,7 @@ var (
 	chaosSeed      = flag.Uint64("seed", 0, "seed from which TestChaos derives all seeds; random if 0")
 	chaosFaults    = flag.String("faults", "", "faults that TestChaos injects, such as kill,isolate; all if empty")
 	chaosWorkloads = flag.String("workloads", "", "workloads that TestChaos runs, such as idle,far; all if empty")
-	chaosProfile   = flag.String("profile", "", `runs of TestChaos: "normal", "dense" (closely spaced faults), "mixed" (random features), "operator" (also clones and reverts), "quick", or one by name, such as "five nodes"; if empty, "normal" with SEMA_LONG, -whole, -duration, -workloads or -schedule, and otherwise "quick"`)
+	chaosProfile   = flag.String("profile", "", `runs of TestChaos: "normal", "dense" (closely spaced faults), "mixed" (random features), "operator" (also clones and reverts), "clock-tokens", "quick", or one by name, such as "five nodes"; if empty, "normal" with SEMA_LONG, -whole, -duration, -workloads or -schedule, and otherwise "quick"`)
 )
 
 // chaosRun is a named configuration for Chaos. Heartbeats dominate the cost of virtual time, so most
@@ -132,9 +133,16 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 		return chaosRun{name, chaos{Duration: length, Gap: gap, Options: o, Workload: w, MinOps: int(length / time.Minute),
 			Faults: append(testcluster.Faults(), mistakes...)}}
 	}
+	clockTokens := options{Tune: func(cfg *cluster.Config) { cfg.ClockTokens = true }}
 	profiles := map[string][]chaosRun{
+		"clock-tokens": {
+			{"clock tokens", chaos{Duration: 10 * time.Minute, Gap: 8 * time.Second, Options: clockTokens,
+				Workload: overHTTP(workload{Think: time.Second}),
+				Faults:   []testcluster.Fault{fault(t, "wall-jump"), fault(t, "clock-slewed"), fault(t, "kill"), fault(t, "isolate"), fault(t, "revert")}}},
+			mixed("clock tokens, mixed", 5*time.Minute, 10*time.Second, clockTokens, workload{Think: time.Second}),
+		},
 		"operator": {
-			operator("operator, fast", 15*time.Minute, 20*time.Second, options{}, workload{}),
+			operator("operator, fast", 15*time.Minute, 20*time.Second, clockTokens, workload{}),
 			operator("operator, five nodes", 45*time.Minute, 40*time.Second, options{Nodes: 5, ElectionTimeout: 5 * time.Second}, slow),
 			operator("operator, long", 9*time.Hour, 90*time.Second, options{ElectionTimeout: 10 * time.Second}, slow),
 		},
@@ -177,7 +185,7 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 			idle,
 		},
 		"quick": { // the default without SEMA_LONG
-			{"quick", chaos{Duration: time.Minute, Gap: 4 * time.Second, MinOps: 3,
+			{"quick", chaos{Duration: time.Minute, Gap: 4 * time.Second, MinOps: 3, Options: clockTokens,
 				Workload: workload{Clients: 2, HTTPWorkers: 1, Think: time.Second, Semaphores: 3, Locks: 50}}},
 			{"quick, multi-lock", chaos{Duration: time.Minute, Gap: 10 * time.Second, MinOps: 3,
 				Options: options{ElectionTimeout: 2 * time.Second}, Workload: multi(workload{Clients: 2, Think: time.Second})}},

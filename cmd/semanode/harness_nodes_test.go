@@ -161,12 +161,16 @@ func serveArgs(t testing.TB, flags ...string) []string {
 
 // startEmbeddedNode starts a single-node cluster in the test process. It is much cheaper than startNodes, and is meant
 // for tests of client commands.
-func startEmbeddedNode(t testing.TB) *cluster.Node {
+func startEmbeddedNode(t testing.TB, changes ...func(*cluster.Config)) *cluster.Node {
 	t.Helper()
 	testutil.Slow(t)
 	addr := loopback.FreeAddr()
-	node, err := cluster.Open(testContext(t), cluster.Config{ID: "n1", DataDir: dataDir(t), RaftAddr: addr, GRPCAddr: loopback.FreeAddr(),
-		Peers: []cluster.Peer{{ID: "n1", Addr: addr}}, LogSegmentSize: 256 << 10})
+	cfg := cluster.Config{ID: "n1", DataDir: dataDir(t), RaftAddr: addr, GRPCAddr: loopback.FreeAddr(),
+		Peers: []cluster.Peer{{ID: "n1", Addr: addr}}, LogSegmentSize: 256 << 10}
+	for _, change := range changes {
+		change(&cfg)
+	}
+	node, err := cluster.Open(testContext(t), cfg)
 	must(t, err)
 	t.Cleanup(func() { node.Close() })
 	must(t, node.WaitReady(testContext(t)))

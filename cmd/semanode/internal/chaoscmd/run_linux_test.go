@@ -65,12 +65,16 @@ func runUntilConclusive(t *testing.T, faults []string, check, grants string) (re
 	var stdout, stderr testutil.Buffer
 	o := options{command: []string{"env", "GRANTS=" + grants, os.Args[0], "work", "job"}, workers: 3,
 		duration: 5 * time.Minute, check: check, faults: faults, seed: 1}
+	o.clockTokens = slices.Contains(faults, "revoke") // one case covers large tokens
 	err := execute(t.Context(), o, output.Printer{W: &stdout, JSON: true}, &stderr)
 	var rep report
 	if err := json.Unmarshal([]byte(stdout.String()), &rep); err != nil {
 		t.Fatalf("%v: %s", err, &stdout)
 	}
 	t.Logf("%s%s", &stderr, &stdout)
+	if rep.Grants == 0 || rep.Grants > 1<<32 {
+		t.Errorf("the report counts %d grants", rep.Grants)
+	}
 	return rep, err
 }
 

@@ -1,0 +1,228 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/transport"
+)
+
+func withClockTokens(cfg *cluster.Config) { cfg.ClockTokens = true }
+
+func microsNow() uint64 { return uint64(time.Now().UnixMicro()) }
+
+// startWithClockTokens starts all nodes with the setting, and fails the test if any entry leaves the last token below
+// floor. No grant can then have a lower token, however early it is requested.
+func (h *harness) startWithClockTokens(floor uint64) {
+	h.t.Helper()
+	for id := range h.cfgs {
+		h.configure(id, withClockTokens)
+		h.start(id).Machine().Observe(func(after fsm.Progress, _ []fsm.Lock) {
+			if after.LastToken < floor {
+				h.t.Errorf("%s: the last token after entry %d is %d, want at least %d", id, after.Index, after.LastToken, floor)
+			}
+		})
+	}
+}
+
+func TestClockTokensRiseInFirstEntry(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		h := newHarness(t, 3, nil)
+		h.startWithClockTokens(microsNow())
+		first := acquire(t, h.leader(), "job", "alice", time.Hour)
+		h.awaitLog(fmt.Sprint("nextToken=", first.Token))
+	})
+}
+
+func TestClockTokensInUnusedClusterNeedOnlyMajority(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		h.closeAll()
+		floor := microsNow()
+		for _, id := range []string{"n1", "n2"} {
+			h.configure(id, withClockTokens)
+			h.start(id)
+		}
+		if got := acquire(t, h.leader(), "job", "alice", time.Hour); got.Token <= floor {
+			t.Errorf("got token %d, want more than %d", got.Token, floor)
+		}
+	})
+}
+
+func TestClockTokensMustMatchAtBootstrap(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		h := newHarness(t, 3, func(cfg *cluster.Config) { cfg.ClockTokens = cfg.ID != "n3" })
+		for id := range h.cfgs {
+			h.start(id)
+		}
+		h.awaitLog("set it on all initial members or on none")
+		time.Sleep(10 * electionTimeout)
+		if h.leading() != nil {
+			t.Fatal("nodes with different settings elected a leader")
+		}
+		h.restartWith("n3", withClockTokens)
+		if !h.leader().Machine().ClockTokens() {
+			t.Error("clock tokens are off")
+		}
+	})
+}
+
+func TestClockTokensWaitForAllMembers(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		expectOff := func(when string) {
+			t.Helper()
+			for h.leader().ID() == "n3" {
+				h.leader().HandOver()
+			}
+			time.Sleep(10 * time.Second)
+			if h.leader().Machine().ClockTokens() {
+				t.Fatalf("clock tokens were enabled %s", when)
+			}
+		}
+		h.restartWith("n1", withClockTokens)
+		h.restartWith("n2", withClockTokens)
+		expectOff("although n3 lacks the setting")
+		held := acquire(t, h.leader(), "held", "alice", time.Hour)
+		h.awaitLog("clock tokens are not enabled yet")
+		h.close("n3")
+		h.restartWith(h.leader().ID(), withClockTokens)
+		expectOff("although n3 is down")
+
+		floor := microsNow()
+		h.configure("n3", withClockTokens)
+		h.start("n3")
+		for id, node := range h.nodes {
+			testutil.Until(t, id+" has clock tokens", node.Machine().ClockTokens)
+		}
+		if got := acquire(t, h.leader(), "next", "bob", time.Hour); got.Token <= floor {
+			t.Errorf("got token %d, want more than %d", got.Token, floor)
+		}
+		if _, err := h.client().TouchToken(t.Context(), "held", held.Token); err != nil {
+			t.Errorf("renewal of the earlier lock: %v", err)
+		}
+	})
+}
+
+func TestClockTokensRejectJoinOfOlderNode(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 1, withClockTokens)
+		older := transport.JoinRequest{ID: "n9", RaftAddr: h.freeAddr(), Incarnation: [16]byte{9}, Level: fsm.Level}
+		_, err := h.leader().Backend().(transport.Membership).Join(t.Context(), older)
+		if !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "clock tokens") {
+			t.Errorf("got %v, want ErrMembership because of clock tokens", err)
+		}
+		h.prepareJoin("n2")
+		h.configure("n2", func(cfg *cluster.Config) { cfg.ClockTokens = false })
+		testutil.Until(t, "a current node without the setting has joined", h.start("n2").Machine().ClockTokens)
+	})
+}
+
+func TestClockTokensRiseBeforeRestoredWaiterIsGranted(t *testing.T) {
+	for name, tune := range map[string]func(*cluster.Config){"backup with the setting": withClockTokens, "backup without it": nil} {
+		runSimulated(t, name, func(t *testing.T) {
+			h := startHarness(t, 1, tune)
+			c := h.client()
+			held := acquire(t, c, "job", "alice", time.Hour)
+			waiting, cancel := context.WithCancel(t.Context())
+			var waiter sync.WaitGroup
+			waiter.Go(func() { _, _ = c.AcquireWait(waiting, "job", "bob", time.Hour, nil) }) // canceled below
+			testutil.Until(t, "bob is queued", func() bool { return h.leader().Machine().Facts().Waiting == 1 })
+			file := takeBackup(t, c)
+			cancel()
+			waiter.Wait()
+
+			fresh, _ := h.restoreAll(file, nil)
+			floor := microsNow()
+			fresh.startWithClockTokens(floor)
+			_, err := localClient(t, fresh.leader()).ReleaseToken(t.Context(), "job", held.Token)
+			testutil.Must(t, err)
+			if got := fresh.leader().Machine().Look("job").Token; got <= floor {
+				t.Errorf("bob got token %d, want more than %d", got, floor)
+			}
+		})
+	}
+}
+
+func TestClockTokensInHistory(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 1, withClockTokens)
+		acquire(t, h.leader(), "before", "alice", time.Hour)
+		fresh, _ := h.restoreAll(takeBackup(t, h.client()), nil)
+		time.Sleep(time.Minute)
+		restoredAt := time.Now()
+		fresh.startAll()
+		held := acquire(t, fresh.leader(), "after", "bob", time.Hour)
+		testutil.Must(t, fresh.leader().Release(t.Context(), "after"))
+		fresh.restart()
+		c := localClient(t, fresh.leader())
+
+		got, err := c.History(t.Context(), sema.HistoryQuery{Token: held.Token})
+		if err != nil || len(got.Records) != 1 || got.Records[0].Token != held.Token {
+			t.Errorf("got %+v and %v, want the record of token %d", got, err, held.Token)
+		}
+		got, err = c.History(t.Context(), sema.HistoryQuery{Since: restoredAt.Add(-time.Hour)})
+		coversOutage := func(g sema.HistoryGap) bool { return g.Reason == "restore" && !g.To.Before(restoredAt) }
+		if err != nil || !slices.ContainsFunc(got.Coverage.Gaps, coversOutage) {
+			t.Errorf("got %+v and %v, want a gap until the restore", got.Coverage, err)
+		}
+	})
+}
+
+// A wrongClock has a constant error in its wall time.
+type wrongClock struct {
+	virtualClock
+	by time.Duration
+}
+
+func (c wrongClock) Wall() time.Time { return c.virtualClock.Wall().Add(c.by) }
+
+// Each cluster is restored from a backup of the previous one, which has failed over and granted more locks since.
+func TestClockTokensRiseAcrossRestoresWithWrongClocks(t *testing.T) {
+	const year = 365 * 24 * time.Hour
+	offsets := []time.Duration{0, 0, 0, time.Hour, -time.Hour, year, -year, -40 * year, 150 * year}
+	simulate(t, func(t *testing.T) {
+		seed := rand.Uint64()
+		t.Log("seed", seed)
+		chance := rand.New(rand.NewPCG(seed, 0))
+		h := newHarness(t, 3, withClockTokens)
+		var last uint64
+		grant := func() {
+			t.Helper()
+			token := acquire(t, h.leader(), fmt.Sprint("after/", last), "alice", time.Hour).Token
+			if token <= last || token >= 1<<53 {
+				t.Fatalf("got token %d after %d, want a higher one below 2^53", token, last)
+			}
+			last = token
+		}
+		var file []byte
+		for round := range 4 {
+			if round > 0 {
+				h, _ = h.restoreAll(file, nil)
+			}
+			for _, id := range []string{"n1", "n2", "n3"} {
+				clock := wrongClock{virtualClock{time.Now()}, offsets[chance.IntN(len(offsets))]}
+				h.configure(id, func(cfg *cluster.Config) { cfg.Host.Clock = clock })
+			}
+			h.startAll()
+			grant()
+			h.leader().HandOver()
+			grant()
+			file = takeBackup(t, h.client())
+			h.kill(h.leader().ID())
+			grant()
+			h.closeAll()
+		}
+	})
+}
