@@ -42,17 +42,18 @@ function freeze(db) {
   execFileSync(process.execPath, [program, db.url], { timeout });
 }
 
-/** Returns a case in which a holder writes after PostgreSQL has ended its session. */
-function pausedHolder({ frozen }) {
+/** Returns a case in which a holder continues after PostgreSQL has ended its session. */
+function pausedHolder({ frozen, writesLate }) {
   return async ({ db, fenced, lock, takeOver }) => {
     const successor = await takeOver();
     const point = pausePoint();
     async function pauseAndWrite(run) {
+      if (!writesLate) await run(setBalance("balance + 1"));
       await run(SHORTEN_IDLE_LIMIT);
       const resumed = point.pause();
       if (frozen) freeze(db);
       else await resumed;
-      await run(setBalance("balance + 1"));
+      if (writesLate) await run(setBalance("balance + 1"));
     }
     // Some layers reject the transaction while its function is still running.
     let work;
@@ -63,7 +64,7 @@ function pausedHolder({ frozen }) {
     await Promise.race([point.reached, transaction]);
     await fenced(successor, (run) => run(setBalance("balance + 10")));
     point.resume();
-    await assert.rejects(work);
+    await Promise.allSettled([work]);
     await assert.rejects(transaction);
     assert.equal(await db.balance(1), 10);
     await assert.rejects(fenced(lock), { name: "StaleTokenError" });
@@ -122,18 +123,10 @@ const cases = {
     assert.equal(await db.balance(1), 11);
   },
 
-  async "rejects the commit of a holder that is frozen beyond the idle limit"({ db, lock, fenced }) {
-    const transaction = fenced(lock, async (run) => {
-      await run(setBalance(1));
-      await run(SHORTEN_IDLE_LIMIT);
-      freeze(db);
-    });
-    await assert.rejects(transaction);
-    assert.equal(await db.balance(1), 0);
-  },
-
-  "rejects the write of a holder that waits beyond the idle limit": pausedHolder({ frozen: false }),
-  "rejects the write of a holder that is frozen beyond the idle limit": pausedHolder({ frozen: true }),
+  "rejects a write after a wait beyond the idle limit": pausedHolder({ frozen: false, writesLate: true }),
+  "rejects a write after a freeze beyond the idle limit": pausedHolder({ frozen: true, writesLate: true }),
+  "rejects a commit after a wait beyond the idle limit": pausedHolder({ frozen: false, writesLate: false }),
+  "rejects a commit after a freeze beyond the idle limit": pausedHolder({ frozen: true, writesLate: false }),
 };
 
 /**

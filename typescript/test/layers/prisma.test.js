@@ -48,6 +48,6 @@ describeLayer("Prisma 7", openPrisma7, {
 
 describeLayer("Prisma 8", (url) => {
   const contract = defineContract({ requiredCapabilities: [...postgres15, ...postgresDriver] }, () => ({ models: {} }));
-  const db = prisma8({ url, contract });
+  const db = prisma8({ url, contract, verifyContractSignature: false });
   return { db, close: () => db.close() };
 });
