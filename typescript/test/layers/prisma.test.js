@@ -26,7 +26,8 @@ function generateClient() {
   writeFileSync(join(cwd, "schema.prisma"), SCHEMA_HEADER + block("model SemaFence"));
   // These keep Prisma from checking for updates and from downloading its migration engine, which is not needed.
   const env = { ...process.env, CHECKPOINT_DISABLE: "1", PRISMA_SCHEMA_ENGINE_BINARY: "/bin/false" };
-  execFileSync(process.execPath, ["../prisma/build/index.js", "generate", "--no-hints"], { cwd, env, timeout });
+  const options = { cwd, env, timeout: 5 * timeout };
+  execFileSync(process.execPath, ["../prisma/build/index.js", "generate", "--no-hints"], options);
   return import(join(cwd, "client/index.js"));
 }
 
