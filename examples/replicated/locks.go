@@ -45,7 +45,7 @@ func withLocks(ctx context.Context, mux *http.ServeMux, app application) error {
 }
 
 func nodeConfig(peers, voters []cluster.Peer) cluster.Config {
-	config := cluster.Config{ID: *id, DataDir: *dataDir, GRPCAddr: *grpcAddr, Peers: peers, ClockTokens: true, Logger: logger}
+	config := cluster.Config{ID: *id, DataDir: *dataDir, GRPCAddr: *grpcAddr, Peers: peers, ClockTokens: *clockTokens, Logger: logger}
 	for _, voter := range voters {
 		if voter.ID == *id {
 			config.RaftAddr = voter.Addr

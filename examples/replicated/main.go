@@ -33,6 +33,8 @@ var (
 	added    = flag.String("added", "", "Raft addresses of the nodes that were added later, in the format of -peers")
 	ttl      = flag.Duration("ttl", 15*time.Second, "how long no job runs after the elected replica crashes")
 	cleanup  = flag.Duration("cleanup", 2*time.Second, "interval of the cleanup job")
+
+	clockTokens = flag.Bool("clock-tokens", false, "start fencing tokens above those of earlier clusters; cannot be undone")
 )
 
 var version = "dev" // set with -ldflags "-X main.version=v2"
