@@ -39,14 +39,17 @@ public final class JpaFence {
     public static void advance(EntityManager entityManager, Hold hold) {
         Objects.requireNonNull(entityManager, "entityManager");
         Objects.requireNonNull(hold, "hold");
-        if (!entityManager.isJoinedToTransaction()) {
-            throw new InvalidRequestException("JpaFence.advance cannot protect later statements, because the entity"
-                    + " manager has no transaction: begin one first, such as with Spring's TransactionTemplate");
-        }
-        String provider = entityManager.getDelegate().getClass().getName();
+        Object delegate = entityManager.getDelegate();
+        String provider = delegate.getClass().getName();
         if (!provider.startsWith("org.hibernate.")) {
             throw new InvalidRequestException("JpaFence.advance supports Hibernate, not " + provider
                     + ": call Fence.advance on the connection of a new entity manager that uses no shared cache");
+        }
+        // With open-in-view, Spring's proxy reports no transaction even inside one, so check Hibernate's own session.
+        EntityManager session = (EntityManager) delegate;
+        if (!session.isOpen() || !session.isJoinedToTransaction()) {
+            throw new InvalidRequestException("JpaFence.advance cannot protect later statements, because the entity"
+                    + " manager has no transaction: begin one first, such as with Spring's TransactionTemplate");
         }
         new HibernateFence(entityManager).advance(hold);
     }

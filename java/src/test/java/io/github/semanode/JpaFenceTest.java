@@ -40,6 +40,8 @@ import org.junit.jupiter.params.ParameterizedClass;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.MethodSource;
+import org.springframework.orm.jpa.ExtendedEntityManagerCreator;
+import org.springframework.orm.jpa.LocalEntityManagerFactoryBean;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 
 /** The tests load entities before their transaction begins, as a request does with Spring's open-in-view. */
@@ -295,6 +297,17 @@ final class JpaFenceTest extends RealNodeFixture {
         commitLaterToken();
         assertThatThrownBy(this::beginFenced).isInstanceOf(StaleTokenException.class);
         assertThat(session.getTransaction().getRollbackOnly()).isTrue();
+    }
+
+    @Test
+    void proxyThatSpringUsesForOpenInViewIsAccepted() throws SQLException {
+        LocalEntityManagerFactoryBean info = new LocalEntityManagerFactoryBean();
+        info.setEntityManagerInterface(EntityManager.class);
+        EntityManager proxy = ExtendedEntityManagerCreator.createApplicationManagedEntityManager(session, info);
+        proxy.getTransaction().begin();
+        JpaFence.advance(proxy, hold);
+        proxy.getTransaction().commit();
+        assertThat(database.tokens()).containsEntry(name, hold.token());
     }
 
     @Test
