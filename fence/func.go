@@ -52,6 +52,15 @@ func AdvanceFunc[R Rows](ctx context.Context, query func(ctx context.Context, st
 // because GORM's QueryRowContext drops the error of a failed prepare, and returns a row whose Scan panics.
 type queryFunc[R Rows] func(ctx context.Context, statement string, args ...any) (R, error)
 
+func (query queryFunc[R]) exec(ctx context.Context, statement string, args ...any) error {
+	_, err := query.scan(ctx, new(string), statement, args...)
+	return err
+}
+
+func (query queryFunc[R]) advance(ctx context.Context, name string, token uint64) (accepted bool, err error) {
+	return query.scan(ctx, new(int64), advance+" RETURNING token", name, int64(token))
+}
+
 // scan runs a statement that returns at most one value, stores that in dest, and reports whether there was one.
 func (query queryFunc[R]) scan(ctx context.Context, dest any, statement string, args ...any) (found bool, err error) {
 	rows, err := query(ctx, statement, args...)

@@ -54,7 +54,7 @@ func AdvanceLock(ctx context.Context, tx *sql.Tx, lock sema.Info) error {
 	if isMySQL(version) {
 		return advanceMySQL(ctx, tx, names, lock.Token)
 	}
-	return advancePostgres(ctx, tx.QueryContext, names, lock.Token)
+	return advancePostgres(ctx, sqlTx{tx}, names, lock.Token)
 }
 
 // exclusiveNames returns the sorted names of the lock, or an error if its token cannot fence them.

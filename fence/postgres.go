@@ -71,22 +71,46 @@ func Advance(ctx context.Context, tx *sql.Tx, resource string, token uint64) err
 	if err := checkRow(resource, token); err != nil {
 		return err
 	}
-	if err := setIdleLimit(ctx, tx.QueryContext); err != nil {
+	if err := setIdleLimit(ctx, sqlTx{tx}); err != nil {
 		return err
 	}
 	return advanceRow(ctx, tx, resource, token)
 }
 
+// A postgresTx runs the statements of the token check.
+type postgresTx interface {
+	exec(ctx context.Context, statement string, args ...any) error
+	scan(ctx context.Context, dest any, statement string, args ...any) (found bool, err error)
+	advance(ctx context.Context, name string, token uint64) (accepted bool, err error)
+}
+
+// sqlTx implements postgresTx. It writes with Exec, on which callers' SQL mocks depend.
+type sqlTx struct{ *sql.Tx }
+
+func (tx sqlTx) exec(ctx context.Context, statement string, args ...any) error {
+	_, err := tx.ExecContext(ctx, statement, args...)
+	return err
+}
+
+func (tx sqlTx) scan(ctx context.Context, dest any, statement string, args ...any) (found bool, err error) {
+	return queryFunc[*sql.Rows](tx.QueryContext).scan(ctx, dest, statement, args...)
+}
+
+func (tx sqlTx) advance(ctx context.Context, name string, token uint64) (accepted bool, err error) {
+	rows, err := exec(ctx, tx.Tx, advance, name, int64(token))
+	return rows > 0, err
+}
+
 // advancePostgres implements [AdvanceLock] and [AdvanceFunc] for sorted names.
-func advancePostgres[R Rows](ctx context.Context, tx queryFunc[R], names []string, token uint64) error {
+func advancePostgres(ctx context.Context, tx postgresTx, names []string, token uint64) error {
 	if err := setIdleLimit(ctx, tx); err != nil {
 		return err
 	}
-	if _, err := tx.scan(ctx, nil, requireTransaction); err != nil {
+	if err := tx.exec(ctx, requireTransaction); err != nil {
 		return postgresError(names[0], err)
 	}
 	for _, name := range names {
-		accepted, err := tx.scan(ctx, new(int64), advance+" RETURNING token", name, int64(token))
+		accepted, err := tx.advance(ctx, name, token)
 		if err != nil {
 			return postgresError(name, err)
 		}
@@ -121,8 +145,8 @@ func postgresError(name string, err error) error {
 	return checkFailedError(name, err)
 }
 
-func setIdleLimit[R Rows](ctx context.Context, tx queryFunc[R]) error {
-	if _, err := tx.scan(ctx, new(string), limitIdle, IdleLimit.Milliseconds()); err != nil {
+func setIdleLimit(ctx context.Context, tx postgresTx) error {
+	if err := tx.exec(ctx, limitIdle, IdleLimit.Milliseconds()); err != nil {
 		return fmt.Errorf("fence: set the transaction's idle timeout: %w", err)
 	}
 	return nil

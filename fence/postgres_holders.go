@@ -157,7 +157,7 @@ func Enter(ctx context.Context, tx *sql.Tx, resource, fence string) error {
 	if err != nil {
 		return err
 	}
-	if err := setIdleLimit(ctx, tx.QueryContext); err != nil {
+	if err := setIdleLimit(ctx, sqlTx{tx}); err != nil {
 		return err
 	}
 	rows, err := exec(ctx, tx, enter, resource, int64(incoming[0]))
