@@ -5,7 +5,7 @@ import { checkOptions, checkWork, duration, fencingToken, text, waitLimit } from
 import { newRunCoordinator } from "./coordinator.js";
 import { Dispatcher } from "./dispatcher.js";
 import { LockHeldError, NotHeldError } from "./errors.js";
-import type { Lock } from "./lock.js";
+import type { AcquiredLock } from "./lock.js";
 import { Locks, type Work } from "./locks.js";
 import type { Fields, Operation } from "./protocol.js";
 import { Reads } from "./reads.js";
@@ -63,13 +63,13 @@ export class Client implements AsyncDisposable {
   }
 
   /** Waits for a lock, or rejects with a `LockHeldError` after `wait`. The caller must release the lock. */
-  async lock(name: string, options: LockOptions = {}): Promise<Lock> {
+  async lock(name: string, options: LockOptions = {}): Promise<AcquiredLock> {
     const { lock } = await this.#locks.acquire(name, options, Number.POSITIVE_INFINITY);
     return lock;
   }
 
   /** Acquires a lock if it is available now, or within `wait`. Otherwise it resolves with null. */
-  async tryLock(name: string, options: LockOptions = {}): Promise<Lock | null> {
+  async tryLock(name: string, options: LockOptions = {}): Promise<AcquiredLock | null> {
     try {
       const { lock } = await this.#locks.acquire(name, options, 0);
       return lock;

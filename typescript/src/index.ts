@@ -17,5 +17,5 @@ export {
   UpgradingError,
 } from "./errors.js";
 export * as fence from "./fence/index.js";
-export type { Lock } from "./lock.js";
+export type { AcquiredLock, Lock } from "./lock.js";
 export type * from "./types.js";

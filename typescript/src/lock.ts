@@ -26,15 +26,19 @@ export interface Lock extends HeldPart, AsyncDisposable {
   /** Throws a `LockLostError` if the work must stop. It reads the clock, so it also works in synchronous code. */
   readonly check: () => void;
   /**
-   * Declares that the work has succeeded. Call it after the last commit. The release, including that of `withLock`, then
-   * reports a loss with a `SemaWarning` instead of rejecting. It affects neither `signal`, `check` nor token checks.
-   */
-  readonly markDone: () => void;
-  /**
    * Releases the lock, and rejects with a `LockLostError` if it was lost before. If the cluster does not respond within
    * 5 s, or the lease has already ended, the release continues in the background. Further calls return the same result.
    */
   readonly release: () => Promise<void>;
+}
+
+/** The lock that a client returns. Programs may implement `Lock` in their test doubles, so new members belong here. */
+export interface AcquiredLock extends Lock {
+  /**
+   * Declares that the work has succeeded. Call it after the last commit. The release, including that of `withLock`, then
+   * reports a loss with a `SemaWarning` instead of rejecting. It affects neither `signal`, `check` nor token checks.
+   */
+  readonly markDone: () => void;
 }
 
 /** Releases a lock in the cluster, and calls `done` with false if the lock had already ended. */
@@ -43,7 +47,7 @@ type SendRelease = (done: (intact: boolean) => void) => void;
 /** The key of what `fence.advance` reads from a lock. It is registered, so that it works across copies of the package. */
 export const FENCE_STATE = Symbol.for("semanode.fenceState");
 
-export class HeldLock implements Lock {
+export class HeldLock implements AcquiredLock {
   readonly name: string;
   readonly token: bigint;
   readonly slots: readonly number[];

@@ -4,14 +4,14 @@ import { acquireRequest } from "./arguments.js";
 import { recentLeaseTime } from "./clock.js";
 import type { Dispatcher } from "./dispatcher.js";
 import { LockLostError, type PackedError } from "./errors.js";
-import { HeldLock, type Lock } from "./lock.js";
+import { type AcquiredLock, HeldLock } from "./lock.js";
 import { checkNested, type Enclosing, enclosing, runUnder, underHeader } from "./nesting.js";
 import type { AcquireRequest, Grant, Operation } from "./protocol.js";
 import type { Settings } from "./settings.js";
 import * as thread from "./thread.js";
 import type { LockOptions } from "./types.js";
 
-export type Work<T> = (lock: Lock) => T | PromiseLike<T>;
+export type Work<T> = (lock: AcquiredLock) => T | PromiseLike<T>;
 
 export class Locks {
   readonly #dispatcher: Dispatcher;

@@ -6,9 +6,6 @@ import { advanceMysql } from "./mysql.js";
 import { advancePostgres } from "./postgres.js";
 import { advanceStatements } from "./statements.js";
 
-/** A lock of this or an older copy of the package. */
-type FencedLock = Omit<Lock, "markDone">;
-
 /**
  * Fences a database transaction with an exclusive lock. Call it first in the transaction, and then read and write in
  * that transaction. Data that was read before the call must be read again.
@@ -24,7 +21,7 @@ type FencedLock = Omit<Lock, "markDone">;
  * @param tx A `pg` client or a `mysql2` connection with an open transaction. For another data layer on PostgreSQL,
  * pass a function that runs one statement in the transaction, such as `(sql) => tx.execute(sql)`.
  */
-export async function advance(tx: Transaction | StatementFunction, lock: FencedLock): Promise<void> {
+export async function advance(tx: Transaction | StatementFunction, lock: Lock): Promise<void> {
   const names = exclusiveNames(lock);
   if (isStatementFunction(tx)) return await advanceStatements(tx, names, lock.token);
   const target = identify(tx);
@@ -33,7 +30,7 @@ export async function advance(tx: Transaction | StatementFunction, lock: FencedL
 }
 
 /** Returns the names of a lock in the order in which the clients of all languages lock their rows. */
-function exclusiveNames(lock: FencedLock): string[] {
+function exclusiveNames(lock: Lock): string[] {
   const state = (lock as Partial<HeldLock> | undefined)?.[FENCE_STATE];
   if (!state) {
     throw new InvalidRequestError(
