@@ -151,7 +151,7 @@ func TestSimulateReachesHiddenWrites(t *testing.T) {
 			wakeup.Sleep(lock.Context(), 2*shopTTL)
 		},
 		"long after the grant": func(lock *client.Lock, _, unfenced func()) {
-			for wakeup.Sleep(lock.Context(), 30*time.Second) {
+			for wakeup.Sleep(lock.Context(), 10*time.Second) {
 				unfenced()
 			}
 		},
