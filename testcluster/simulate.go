@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -106,7 +105,7 @@ func simulate(t *testing.T, opts SimulateOptions, program func(context.Context, 
 		return err.Error(), false
 	}
 	s := &simulation{opts: opts, program: program, chance: rand.New(rand.NewPCG(opts.Seed, 8)),
-		kinds: map[string]int{}, seen: map[string]bool{}}
+		kinds: map[string]int{}, pauses: map[string]int{}, seen: map[string]bool{}, stale: map[string]int{}}
 	var report ExerciseReport
 	repeat := "\n\nTo repeat this seed, run in the test's directory:\n  " + repeatCommand(t.Name(), opts.Seed)
 	findings := func() string {
@@ -138,7 +137,6 @@ type simulation struct {
 	ctx        context.Context // canceled at the first failure
 	abort      context.CancelFunc
 	effectLock chan struct{}  // serializes effects; unlike a mutex, it does not stop virtual time
-	sentStale  atomic.Bool    // a stale effect has reached its resource
 	stopping   sync.WaitGroup // waits for programs to return
 
 	// The timeline's mutex guards these fields.
@@ -146,10 +144,12 @@ type simulation struct {
 	victim  *actor          // the target of the latest fault
 	faultAt int             // the index in events at which that fault began
 	seen    map[string]bool // all kinds of effect
+	stale   map[string]int  // by kind, the stale effects that reached their resource
 
 	// Only the goroutine that injects faults into replicas uses these fields.
 	chance     *rand.Rand
 	kinds      map[string]int // the number of faults before each kind of effect
+	pauses     map[string]int // how many of those were pauses
 	rounds     int            // completed rounds of faults
 	outOfTime  bool           // the run ended while it was waiting for rare effects
 	longestTTL time.Duration  // among the locks that were held during pauses

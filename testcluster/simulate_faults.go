@@ -18,8 +18,8 @@ import (
 // returns when the replica works again.
 var replicaFaults = []func(*simulation, *pendingEffect){
 	(*simulation).pauseOverlapping,
-	(*simulation).killReplica,
 	(*simulation).pauseSequential,
+	(*simulation).killReplica,
 	(*simulation).cutOffReplica,
 	(*simulation).restartReplica,
 }
@@ -156,6 +156,7 @@ func (s *simulation) pauseSequential(e *pendingEffect) {
 func (s *simulation) pauseUntilTakeover(e *pendingEffect) (next *pendingEffect, resume func()) {
 	r := e.replica
 	open := s.pause(&r.actor, r.host.gate, fmt.Sprintf("before %q", e.what))
+	s.pauses[e.kind]++
 	began := time.Now()
 	watch := expiryWatch{c: s.c, expired: map[string]uint64{}}
 	othersWork := false // after the time that a takeover needs

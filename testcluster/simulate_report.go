@@ -27,7 +27,7 @@ func (s *simulation) recordEffect(e *pendingEffect, err, violation error) {
 	}
 	reachedResource := !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, sema.ErrLost)
 	if e.stale && reachedResource {
-		s.sentStale.Store(true)
+		s.stale[e.kind]++
 	}
 	if violation != nil && s.result.OK() {
 		s.result.Mistakes = []Mistake{{Kind: "Check failed", About: violation.Error(), Story: s.story(&e.replica.actor)}}
@@ -104,8 +104,8 @@ func (s *simulation) checkConclusive(r ExerciseReport) []error {
 	case s.rounds < len(replicaFaults):
 		reason = fmt.Sprintf("only %d of %d faults were injected before each of the %d kinds of effect: "+
 			"increase Duration, do the work more often, or pass fewer different names to Replica.Do", s.rounds, len(replicaFaults), len(s.kinds))
-	case !s.sentStale.Load():
-		reason = "no effect reached its resource after another replica had taken over an expired lock: " +
+	case !s.testedStaleEffects():
+		reason = "too few effects reached their resource after another replica had taken over an expired lock: " +
 			"let the replicas compete for the same locks, keep them busy, and check contexts before Replica.Do, not in the effect"
 	case s.outOfTime:
 		reason = "time ran out before the rare effects had every fault: do them more often, or pass fewer different names to Replica.Do"
@@ -113,6 +113,19 @@ func (s *simulation) checkConclusive(r ExerciseReport) []error {
 		return nil
 	}
 	return []error{errors.New("inconclusive simulation: " + reason)}
+}
+
+// testedStaleEffects reports whether, for some kind of effect, at least half of the pauses led to a stale effect. One
+// would prove too little: after an outage, a replica that acquires its own lock again also looks like a takeover.
+func (s *simulation) testedStaleEffects() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for kind, stale := range s.stale {
+		if 2*stale >= s.pauses[kind] {
+			return true
+		}
+	}
+	return false
 }
 
 // describe returns a report as text.
