@@ -14,6 +14,7 @@
 //	  pipeline       sends entries to a follower that is keeping up
 //	  backoff        delays entries for an unreachable member
 //	  rpcFilter      checks incoming requests before raft's main loop sees them
+//	follower_timing  estimates the followers' round trips and write times
 //	leader_failure   detects the loss of the leader
 //	election         then starts an election
 //	transfer         transfers leadership to another node

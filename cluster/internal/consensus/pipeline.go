@@ -23,6 +23,7 @@ type pipeline struct {
 	member              raft.ServerID
 	address             raft.ServerAddress
 	responses           chan raft.AppendFuture // responses that raft may act on
+	timing              followerTiming
 	once                sync.Once
 	broken              chan struct{} // closed by disconnect
 	closed              chan struct{} // closed when raft has closed the pipeline
@@ -94,6 +95,7 @@ func (p *pipeline) forward() {
 			p.trans.answered(p.member, f.Request(), f.Response())
 			if f.Response().Success {
 				p.trans.contacts.answered(p.member, f.Request().Term, p.trans.contacts.now()-time.Since(f.Start()))
+				p.timing.recordWrite(f.Request().Entries, f.Start(), time.Since(f.Start()))
 			}
 			if !p.trans.awaitQuorum(p.member, f.Request(), f.Response()) {
 				p.disconnect()

@@ -22,7 +22,7 @@ const enqueueTimeout = 5 * time.Second
 
 const (
 	// An entry is proposed without waiting for earlier ones if fewer than maxEntriesInFlight are
-	// outstanding and they have fewer than smallCommands commands in total.
+	// outstanding and they have fewer than smallCommands commands in total. A [pace] adjusts this for slow followers.
 	maxEntriesInFlight = 4
 	smallCommands      = 8
 )
@@ -84,7 +84,7 @@ func (l *Leader) countPending(p *proposal, delta int32) {
 //
 // Small entries are pipelined, so a lock can be handed over before its previous holder has queued
 // again. After a large entry the proposer briefly waits for its callers' next requests; see
-// [batchWait].
+// [batchWait]. If the followers are slow or distant, it also spaces its entries; see [pace].
 func (l *Leader) propose() {
 	const capacity = maxEntriesInFlight + maxBulkEntries
 	f := inFlight{entries: make(chan *entry, capacity), completed: make(chan completedEntry, capacity)}
@@ -114,6 +114,9 @@ type inFlight struct {
 	commands  int
 	batching  batchWait
 	bulk      bulkWindow // bulk entries are not included in count and commands
+
+	pace         pace
+	lastProposed time.Duration // on the host's monotonic clock
 }
 
 // A completedEntry notifies the proposer that an entry was applied or has failed.
@@ -125,15 +128,16 @@ type completedEntry struct {
 	took      time.Duration // from proposing the entry until its result
 }
 
-// isFull reports whether the next entry must wait for an earlier one to complete.
+// isFull reports whether the next entry must wait for an earlier one to complete, unless the pace allows more.
 func (f *inFlight) isFull() bool {
 	enoughCommands := f.count > 0 && f.commands >= smallCommands
 	return f.count == maxEntriesInFlight || enoughCommands
 }
 
-// add tracks an entry that was just proposed. The caller must have checked isFull.
+// add tracks an entry that was just proposed. The caller must have checked isFull or called awaitTurn.
 func (f *inFlight) add(e *entry) {
 	f.count++
+	f.lastProposed = e.proposedAt
 	f.commands += len(e.commands)
 	f.entries <- e
 }
@@ -147,7 +151,8 @@ func (f *inFlight) done(done completedEntry, waiting int) {
 	}
 	f.count--
 	f.commands -= done.commands
-	if done.returning >= smallCommands {
+	spreading := f.pace.window > 1 && f.count > 0 // waiting for a batch would leave the link idle
+	if done.returning >= smallCommands && !spreading {
 		f.batching.expect(done.returning+waiting, done.took)
 	}
 }
@@ -172,14 +177,7 @@ func (l *Leader) proposeEntries(f *inFlight) {
 		if l.queue.len() == 0 { // the last entry took the proposals that sent the signal
 			continue
 		}
-		for f.isFull() {
-			select {
-			case done := <-f.completed:
-				f.done(done, int(l.queue.len()))
-			case p := <-l.nextBulk(f):
-				l.proposeBulk(f, p)
-			}
-		}
+		l.awaitTurn(f)
 		l.awaitBatch(&f.batching)
 		runtime.Gosched() // let callers that are about to enqueue a command join this entry
 		l.raft.AwaitTransfer(l.ctx)
