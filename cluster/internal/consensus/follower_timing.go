@@ -85,8 +85,8 @@ func dataBytes(entries []*raft.Log) (n int) {
 	return n
 }
 
-// estimate returns the follower's timing, or zero unless the follower has proved to be slow.
-func (f *followerTiming) estimate() Timing {
+// estimate returns the follower's timing, which is zero if it is fast. It returns false if there are too few samples.
+func (f *followerTiming) estimate() (Timing, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	required := initialSlowStreak
@@ -94,9 +94,9 @@ func (f *followerTiming) estimate() Timing {
 		required = slowStreak
 	}
 	if f.streak < required {
-		return Timing{}
+		return Timing{}, f.wasFast
 	}
-	return f.current
+	return f.current, true
 }
 
 // recordHeartbeat passes the response time of a heartbeat to the member's pipeline, if it has one.
@@ -111,7 +111,7 @@ func (t *Transport) recordHeartbeat(id raft.ServerID, took time.Duration) {
 }
 
 // QuorumTiming returns the timing of the follower that usually completes a quorum. It returns zero if that follower
-// is fast or has not been measured yet, or if a quorum needs no follower.
+// is fast, if too few followers have been measured, or if a quorum needs no follower.
 func (r *Raft) QuorumTiming() Timing {
 	if !r.trans.hasSlowFollower() { // avoids the allocation in GetConfiguration
 		return Timing{}
@@ -123,14 +123,14 @@ func (t *Transport) hasSlowFollower() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for p := range t.pipelines {
-		if p.timing.estimate().Total() > 0 {
+		if timing, _ := p.timing.estimate(); timing.Total() > 0 {
 			return true
 		}
 	}
 	return false
 }
 
-// quorumTiming considers only the voters that have a pipeline. One that is frozen or far behind has none.
+// quorumTiming considers only the voters that have a measured pipeline. One that is frozen or far behind has none.
 func (t *Transport) quorumTiming(members []raft.Server) Timing {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -142,8 +142,11 @@ func (t *Transport) quorumTiming(members []raft.Server) Timing {
 		}
 		voters++
 		for p := range t.pipelines {
-			if p.member == s.ID {
-				followers = append(followers, p.timing.estimate())
+			if p.member != s.ID {
+				continue
+			}
+			if timing, ok := p.timing.estimate(); ok {
+				followers = append(followers, timing)
 			}
 		}
 	}

@@ -5,9 +5,21 @@ import (
 	"testing"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/wakeup"
 )
+
+func TestFastFollowersAreNotPaced(t *testing.T) {
+	for count := 1; count <= maxEntriesInFlight; count++ {
+		for _, commands := range []int{count, smallCommands} {
+			f := inFlight{count: count, commands: commands, pace: newPace(consensus.Timing{})}
+			if interval, ok := f.interval(); interval != 0 || ok == f.isFull() {
+				t.Errorf("%d commands in %d entries: got %v, %t, want 0, %t", commands, count, interval, ok, !f.isFull())
+			}
+		}
+	}
+}
 
 func TestCallersOfALargeEntryAreWokenInTurns(t *testing.T) {
 	l := testLeader(1)
