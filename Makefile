@@ -5,7 +5,7 @@ tool = go tool -modfile=tools/go.mod
 SHELL := bash
 
 .PHONY: build image image-layout packages release reproducible lint long failpoint compat postgres webui python typescript test ci
-.PHONY: conformance bench bench-java size overload race chaos verdicts disk vulncheck generate fuzz
+.PHONY: conformance bench bench-latency bench-java size overload race chaos verdicts disk vulncheck generate fuzz
 
 # Builds a static, reproducible binary. If the sources have no Git history, set the version
 # yourself: VERSION=v1.2.3 COMMIT=… DATE=….
@@ -78,7 +78,7 @@ conformance:
 	.ci/build typescript java
 	go test ./conformance -count=$(RUNS) -timeout 0 -drivers all $(CONFORMANCE)
 
-# Compares Sema with other systems and rewrites docs/concepts/benchmarks.md, in about 15 minutes. It needs
+# Compares Sema with other systems and rewrites docs/concepts/benchmarks.md, in about 20 minutes. It needs
 # ".ci/setup bench postgres python". JAVA_HOME selects another JDK than the newest.
 # BENCH passes flags, such as BENCH='-cases cycle/processes/64'; -help lists them.
 bench:
@@ -87,6 +87,11 @@ bench:
 	. .ci/env && cd bench && newest="$$SEMA_TOOLS/java-newest/lib/jvm" && \
 		if [ -d "$$newest" ]; then export JAVA_HOME="$${JAVA_HOME:-$$newest}"; fi && \
 		SEMA_PYTHON="$$SEMA_TOOLS/python/bin/python" PATH="$$PATH:$$SEMA_TOOLS/redis/bin" go run . $(BENCH)
+
+# Runs only the case with a slow sync and a delayed network, and updates its part of that page, in about 3 minutes.
+# It needs only Go and Linux.
+bench-latency:
+	. .ci/env && cd bench && go run . -cases latency $(BENCH)
 
 # Installs the Java client in the local Maven repository, and builds the Java part of the benchmark.
 # MAVEN passes flags to that build, such as MAVEN=-Plint.

@@ -3,10 +3,12 @@
 // Bench runs the same load against Sema and other lock services on one machine, and writes
 // docs/concepts/benchmarks.md. "make bench" builds the TypeScript and Java clients and runs it. In the bench directory:
 //
-//	go run .          # the whole document, about 15 minutes
-//	go run . -render  # regenerate the document from benchmarks.json
+//	go run .                 # the whole document, about 20 minutes
+//	go run . -cases latency  # only the slow sync and delayed network, about 3 minutes
+//	go run . -render         # regenerate the document from benchmarks.json
 //
-// The document always comes from one complete run. A run of some cases or systems only prints its results.
+// The latency case alone replaces its own results, and the document then notes that the others are older.
+// Any other run of some cases or systems only prints its results.
 //
 // For tuning, -cases measures single cases and prints their CPU time per cycle:
 //
@@ -66,8 +68,9 @@
 // main.go and options.go implement the command, plan.go orders the measurements, and measurement.go
 // runs one. external.go runs the load in other processes, and java.go and java_capacity.go in JVMs.
 // counters.go collects additional counters, and usage.go CPU times and profiles. idle.go
-// measures idle clients, and failover.go and rolling.go failovers.
+// measures idle clients, and failover.go and rolling.go failovers. latency.go measures the latency case,
+// with the load of open_loop.go.
 // benchmarks.md.tmpl is the document's template. The internal packages
 // provide the cases (workload), the systems (peer), process control (proc), tables (report), charts
-// (plot), statistics (stat) and machine details (host).
+// (plot), slow links and syncs (delay), statistics (stat) and machine details (host).
 package main

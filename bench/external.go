@@ -18,8 +18,12 @@ import (
 	"github.com/semanode/sema/bench/internal/workload"
 )
 
-// scriptPatience is how much longer than its measurement a script may run.
-const scriptPatience = 2 * time.Minute
+// scriptPatience is how much longer than its measurement a script may run. It includes the warm-up.
+const scriptPatience = 5 * time.Minute
+
+// nodeWarmup is the number of cycles that Node.js runs before a measurement. Its compiler optimizes
+// a function after a number of calls, so a fixed time would be too short for a single task.
+const nodeWarmup = 5000
 
 // script returns the command that takes one measurement with the clients of a language.
 func script(language string, args ...string) proc.Spec {
@@ -71,12 +75,11 @@ func (t measurement) measureExternal(ctx context.Context, variant peer.Variant) 
 	model, python := strings.CutPrefix(string(t.Clients), "python-")
 	workers := fmt.Sprint(t.Workers)
 	seconds := fmt.Sprint(t.duration.Seconds())
-	warmup := t.data.Settings.JITWarmup()
-	args := []string{target.System, target.Endpoints[0], workers, seconds, fmt.Sprint(warmup.Seconds())}
+	args := []string{target.System, target.Endpoints[0], workers, seconds, fmt.Sprint(nodeWarmup)}
 	if python {
 		args = []string{target.System, target.Endpoints[0], model, workers, seconds}
 	}
-	ctx, cancel := context.WithTimeout(ctx, warmup+t.duration+scriptPatience)
+	ctx, cancel := context.WithTimeout(ctx, t.duration+scriptPatience)
 	defer cancel()
 	text, err := proc.Run(ctx, script(t.Clients.Language(), args...))
 	if err != nil {

@@ -64,6 +64,12 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	fmt.Fprint(stdout, data.Summary())
+	if o.latencyOnly && o.out != "" {
+		if data, err = replaceLatency(o.out, data); err != nil {
+			return err
+		}
+		return write(data, o.out, stdout)
+	}
 	if o.out != "" {
 		if err := write(data, o.out, stdout); err != nil {
 			return err

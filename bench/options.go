@@ -35,6 +35,10 @@ type options struct {
 	dir      string
 	render   bool
 
+	environments []report.Environment // of the latency case; empty skips it
+	latencyFor   time.Duration
+	latencyOnly  bool // keep the other results in out
+
 	javaWarmup  time.Duration
 	javaFlags   []string
 	javaLocks   int // 0 skips the measurement of the capacity
@@ -53,11 +57,12 @@ func parse(args []string, usage io.Writer) (options, error) {
 	flags.SetOutput(usage)
 	only := flags.String("only", "", "systems to measure, from sema,etcd,redis,postgres,zookeeper (default all)")
 	cases := flags.String("cases", "", fmt.Sprintf("cases to measure instead of those of the document\n"+
-		"a case is failover, rolling, idle, java-capacity or MODE/CLIENTS/WORKERS, with a mode from %v and clients from %v",
+		"a case is latency, failover, rolling, idle, java-capacity or MODE/CLIENTS/WORKERS, with a mode from %v and clients from %v",
 		workload.Modes(), workload.Arrangements()))
 	flags.DurationVar(&o.duration, "duration", 2*time.Second, "duration of each measurement")
 	flags.DurationVar(&o.warmup, "warmup", 500*time.Millisecond, "warm-up time before each measurement")
 	flags.IntVar(&o.rounds, "rounds", 3, "number of rounds")
+	flags.DurationVar(&o.latencyFor, "latency-for", 5*time.Second, "duration of each measurement of the latency case")
 	flags.IntVar(&o.idle, "idle", 1000, "number of idle clients")
 	flags.DurationVar(&o.idleFor, "idle-for", peer.HolderTTL, "how long to measure idle clients, and the Java client with its many locks")
 	flags.IntVar(&o.failover, "failover", 5, "number of times to kill the leader, and to stop it")
@@ -67,7 +72,8 @@ func parse(args []string, usage io.Writer) (options, error) {
 	flags.IntVar(&o.javaLocks, "java-locks", 10_000, "number of locks that the Java client holds in java-capacity")
 	flags.IntVar(&o.javaWaiters, "java-waiters", 5000, "number of virtual threads that wait in java-capacity")
 	flags.StringVar(&o.out, "out", "../docs/concepts/benchmarks.md", "document to write, with its charts and JSON\n"+
-		"a run with -cases, -only, -baseline or -sema-flags only prints its results")
+		"a run with -cases, -only, -baseline or -sema-flags only prints its results,\n"+
+		"except that -cases latency updates its own part of the document")
 	flags.StringVar(&o.dir, "dir", os.TempDir(), "data directory; must not be an in-memory file system")
 	flags.StringVar(&o.semanode, "semanode", "", "binary to measure; built from the repository if empty")
 	semaFlags := flags.String("sema-flags", "", "flags to add to semanode serve")
@@ -91,15 +97,20 @@ func parse(args []string, usage io.Writer) (options, error) {
 	names := splitList(*cases)
 	if o.allColumns = len(names) > 0; !o.allColumns {
 		o.cases = report.Cases()
-		names = []string{"idle", "failover", "java-capacity"}
+		names = []string{"latency", "idle", "failover", "java-capacity"}
 	}
-	if o.allColumns || len(o.only) > 0 || o.baseline != "" || len(o.semaFlags) > 0 {
+	if slices.Contains(names, "latency") {
+		o.environments = environments()
+		o.latencyOnly = len(names) == 1
+	}
+	partial := o.allColumns && !o.latencyOnly
+	if partial || len(o.only) > 0 || o.baseline != "" || len(o.semaFlags) > 0 {
 		o.out = ""
 	}
 	errs := []error{o.validate()}
 	counts := map[string]*int{"failover": &o.failover, "rolling": &o.rolling, "idle": &o.idle, "java-capacity": &o.javaLocks}
 	for _, name := range names {
-		if counts[name] == nil {
+		if counts[name] == nil && name != "latency" {
 			c, err := workload.ParseCase(name)
 			o.cases = append(o.cases, c)
 			errs = append(errs, err)
@@ -134,6 +145,7 @@ func (o options) validate() error {
 	check(o.duration > 0, "-duration %v: want more than 0", o.duration)
 	check(o.warmup >= 0, "-warmup %v: want 0 or more", o.warmup)
 	check(o.rounds >= 1, "-rounds %d: want 1 or more", o.rounds)
+	check(o.latencyFor > 0, "-latency-for %v: want more than 0", o.latencyFor)
 	check(o.idle >= 1, "-idle %d: want 1 or more", o.idle)
 	check(o.idleFor > 0, "-idle-for %v: want more than 0", o.idleFor)
 	check(o.failover >= 0, "-failover %d: want 0 or more", o.failover)
@@ -143,13 +155,23 @@ func (o options) validate() error {
 	check(o.javaWaiters >= 0, "-java-waiters %d: want 0 or more", o.javaWaiters)
 	needsCases := o.profile != "" || o.single || o.pin || len(o.javaFlags) > 0
 	check(o.allColumns || !needsCases, "-profile, -single, -pin and -java-flags need -cases")
+	check(!o.latencyOnly || !needsCases, "-profile, -single, -pin and -java-flags do not apply to the latency case")
 	check(o.baseline != "" || len(o.baselineFlags) == 0, "-baseline-flags needs -baseline")
 	check(!o.render || o.out != "", "-render needs -out, and no flags that select measurements")
 	if o.out != "" { // fail now instead of after all measurements
 		_, err := os.Stat(filepath.Dir(o.out))
 		check(err == nil, "-out: %w", err)
 	}
+	if o.out != "" && o.latencyOnly {
+		_, err := read(o.out)
+		check(err == nil, "-cases latency updates an existing document (-out '' only prints the results): %w", err)
+	}
 	return errors.Join(errs...)
 }
 
-func (o options) wants(peer string) bool { return len(o.only) == 0 || slices.Contains(o.only, peer) }
+func (o options) wants(peer string) bool {
+	if o.latencyOnly && !supportsDelays(peer) {
+		return false
+	}
+	return len(o.only) == 0 || slices.Contains(o.only, peer)
+}

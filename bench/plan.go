@@ -53,15 +53,19 @@ func measure(ctx context.Context, o options, log io.Writer) (_ report.Data, err 
 	}
 	b := &bench{options: o, dir: dir, log: log}
 	b.data = report.Data{
-		Day:      time.Now().UTC().Format(time.DateOnly),
-		Machine:  host.Describe(dir),
-		Settings: report.Settings{Duration: o.duration, Warmup: o.warmup, Rounds: o.rounds, JavaWarmup: o.javaWarmup},
+		Day:     time.Now().UTC().Format(time.DateOnly),
+		Machine: host.Describe(dir),
+		Settings: report.Settings{Duration: o.duration, Warmup: o.warmup, Rounds: o.rounds, JavaWarmup: o.javaWarmup,
+			NodeWarmup: nodeWarmup},
 	}
 	b.findScripts(ctx)
 	if err := b.find(ctx); err != nil {
 		return report.Data{}, err
 	}
 	if b.data.Before, err = host.MeasureSync(dir); err != nil {
+		return report.Data{}, err
+	}
+	if err := b.latencies(ctx); err != nil {
 		return report.Data{}, err
 	}
 	if err := b.rounds(ctx); err != nil {

@@ -42,7 +42,7 @@ func TestReadmeFiguresMatchBenchmarks(t *testing.T) {
 	t.Chdir(root)
 	_, summary, _ := strings.Cut(read(t, "README.md"), "\nThe [benchmarks]")
 	summary, _, _ = strings.Cut(summary, "\n## ")
-	figures := regexp.MustCompile(`\d+(?:[.,]\d+)*`).FindAllString(summary, -1)
+	figures := regexp.MustCompile(`\b\d+(?:[.,]\d+)*`).FindAllString(summary, -1) // "p99" is not a figure
 	if len(figures) == 0 {
 		t.Fatal("found no figures")
 	}

@@ -1,7 +1,7 @@
 // Takes one measurement for `make bench` and prints it as JSON: this client against Sema, or redlock against Redis.
 // Each task locks its own name in a loop, with automatic renewal and an empty block.
 //
-// Usage: node bench/redlock.js {sema,redis} HOST:PORT TASKS SECONDS WARMUP_SECONDS
+// Usage: node bench/redlock.js {sema,redis} HOST:PORT TASKS SECONDS WARMUP_CYCLES
 //        node bench/redlock.js --version
 //
 // `.ci/setup redis` installs redlock and ioredis.
@@ -28,6 +28,18 @@ function connect(service, address) {
   return (name) => redlock.using([name], ttl, async () => {});
 }
 
+/** Runs `cycles` cycles in `tasks` loops, so that the JIT compiler optimizes them. */
+async function warmUp(cycle, tasks, cycles) {
+  let started = 0;
+  async function loop(_, task) {
+    while (started < cycles) {
+      started++;
+      await cycle(`bench/${task}`);
+    }
+  }
+  await Promise.all(Array.from({ length: tasks }, loop));
+}
+
 /** Runs `tasks` loops of `cycle`. The CPU time covers all threads of this process. */
 async function measure(cycle, tasks, seconds) {
   let cycles = 0;
@@ -52,9 +64,9 @@ if (service === "--version") {
   console.log(`Node.js ${process.versions.node} with redlock ${version}`);
 } else if (["sema", "redis"].includes(service) && tasks >= 1 && seconds > 0 && warmup >= 0) {
   const cycle = connect(service, address);
-  await measure(cycle, tasks, warmup); // for the JIT compiler
+  await warmUp(cycle, tasks, warmup);
   console.log(JSON.stringify(await measure(cycle, tasks, seconds)));
 } else {
-  throw new RangeError("usage: node bench/redlock.js {sema,redis} HOST:PORT TASKS SECONDS WARMUP_SECONDS");
+  throw new RangeError("usage: node bench/redlock.js {sema,redis} HOST:PORT TASKS SECONDS WARMUP_CYCLES");
 }
 process.exit(0);

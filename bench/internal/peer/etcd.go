@@ -49,8 +49,15 @@ func (e *etcd) Start(ctx context.Context, dir string, opts Options) (_ Running, 
 		return nil, err
 	}
 	ids := opts.nodeIDs()
-	r := &etcdRunning{endpoints: freeAddrs(len(ids))}
-	peers := freeAddrs(len(ids))
+	listenClients, endpoints, err := opts.nodeAddrs()
+	if err != nil {
+		return nil, err
+	}
+	listenPeers, peers, err := opts.nodeAddrs()
+	if err != nil {
+		return nil, err
+	}
+	r := &etcdRunning{endpoints: endpoints}
 	scheme := "http://"
 	var flags []string
 	if opts.TLS {
@@ -66,6 +73,7 @@ func (e *etcd) Start(ctx context.Context, dir string, opts Options) (_ Running, 
 	var specs []proc.Spec
 	for i, id := range ids {
 		args := append([]string{"peer", "etcd", "-name", id, "-dir", filepath.Join(dir, id), "-clients", scheme + r.endpoints[i],
+			"-listen-clients", listenClients[i], "-listen-peers", listenPeers[i],
 			"-peers", scheme + peers[i], "-cluster", pairs(ids, peers, scheme)}, flags...)
 		if e.tuned {
 			args = append(args, "-election", "400", "-heartbeat", "40")

@@ -59,6 +59,8 @@ func etcdConfig(args []string) (*embed.Config, error) {
 	flags.StringVar(&cfg.ClientTLSInfo.KeyFile, "key", "", "")
 	clients := flags.String("clients", "", "")
 	peers := flags.String("peers", "", "")
+	listenClients := flags.String("listen-clients", "", "")
+	listenPeers := flags.String("listen-peers", "", "")
 	if err := flags.Parse(args); err != nil {
 		return nil, err
 	}
@@ -71,9 +73,9 @@ func etcdConfig(args []string) (*embed.Config, error) {
 	if err := errors.Join(errC, errP); err != nil {
 		return nil, err
 	}
-	cfg.ListenClientUrls = []url.URL{*client}
+	cfg.ListenClientUrls = []url.URL{{Scheme: client.Scheme, Host: *listenClients}}
 	cfg.AdvertiseClientUrls = []url.URL{*client}
-	cfg.ListenPeerUrls = []url.URL{*peer}
+	cfg.ListenPeerUrls = []url.URL{{Scheme: peer.Scheme, Host: *listenPeers}}
 	cfg.AdvertisePeerUrls = []url.URL{*peer}
 	return cfg, nil
 }

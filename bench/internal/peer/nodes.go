@@ -40,6 +40,21 @@ func freeAddrs(n int) []string {
 	return addrs
 }
 
+// nodeAddrs returns a free address for each node to listen on, and the address to advertise for it.
+func (o Options) nodeAddrs() (listen, advertise []string, err error) {
+	listen = freeAddrs(len(o.nodeIDs()))
+	if o.Proxy == nil {
+		return listen, listen, nil
+	}
+	advertise = make([]string, len(listen))
+	for i, addr := range listen {
+		if advertise[i], err = o.Proxy(addr); err != nil {
+			return nil, nil, err
+		}
+	}
+	return listen, advertise, nil
+}
+
 // leaderFirst rotates items, which has one element per node, so that the leader's comes first.
 func leaderFirst[T any](ctx context.Context, c Cluster, items []T) ([]T, error) {
 	i, err := c.Leader(ctx)

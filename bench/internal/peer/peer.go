@@ -55,6 +55,8 @@ type Options struct {
 	// These apply only to a [Cluster].
 	CPUs   []int  // the CPUs of the nodes and of any gateway; empty for those of the benchmark
 	LogDir string // if set, each node appends its output to ID.log in this directory
+	// Proxy, if set, returns the address through which clients and other nodes connect to a node's address.
+	Proxy func(target string) (string, error)
 }
 
 // About describes a peer for the report.

@@ -100,8 +100,15 @@ func binaryRevision(path string) (string, error) {
 
 func (s *semaPeer) Start(ctx context.Context, dir string, opts Options) (_ Running, err error) {
 	ids := opts.nodeIDs()
-	raft := freeAddrs(len(ids))
-	r := &semaRunning{column: s.column, binary: s.binary, cpus: opts.CPUs, ids: ids, endpoints: freeAddrs(len(ids))}
+	listenClients, endpoints, err := opts.nodeAddrs()
+	if err != nil {
+		return nil, err
+	}
+	listenPeers, peers, err := opts.nodeAddrs()
+	if err != nil {
+		return nil, err
+	}
+	r := &semaRunning{column: s.column, binary: s.binary, cpus: opts.CPUs, ids: ids, endpoints: endpoints}
 	flags := s.flags
 	if opts.TLS {
 		certs, err := newCertificates(dir)
@@ -118,8 +125,8 @@ func (s *semaPeer) Start(ctx context.Context, dir string, opts Options) (_ Runni
 	}
 	var specs []proc.Spec
 	for i, id := range ids {
-		args := []string{"serve", "--id", id, "--data-dir", filepath.Join(dir, id), "--raft-addr", raft[i], "--grpc-addr", r.endpoints[i],
-			"--peers", pairs(ids, raft, "")}
+		args := []string{"serve", "--id", id, "--data-dir", filepath.Join(dir, id), "--raft-addr", listenPeers[i], "--grpc-addr", listenClients[i],
+			"--grpc-advertise", endpoints[i], "--peers", pairs(ids, peers, "")}
 		if opts.Profile {
 			args = append(args, "--pprof-addr", r.pprof[i])
 		}

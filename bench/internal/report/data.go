@@ -31,6 +31,7 @@ type Data struct {
 	Failures  []string   `json:"failures,omitempty"` // one line for each failed measurement
 	Outages   []Outage   `json:"outages,omitempty"`
 
+	Latency  *Latency      `json:"latency,omitempty"`
 	Idle     []IdleUsage   `json:"idle,omitempty"`
 	Rolling  *RollingKills `json:"rolling,omitempty"`
 	Capacity *JavaCapacity `json:"javaCapacity,omitempty"`
@@ -42,11 +43,19 @@ type Settings struct {
 	Warmup   time.Duration `json:"warmup"`
 	Rounds   int           `json:"rounds"`
 	// JavaWarmup is how long each system runs the Java cases before the first round.
-	JavaWarmup time.Duration `json:"javaWarmup"`
+	JavaWarmup time.Duration `json:"javaWarmup,omitempty"`
+	// NodeWarmup is the number of cycles that warm up Node.js. It is 0 in results that were measured
+	// after a warm-up of 4 s instead.
+	NodeWarmup int `json:"nodeWarmupCycles,omitempty"`
 }
 
-// JITWarmup returns the warm-up time of Node.js, whose compiler needs longer than the servers.
-func (s Settings) JITWarmup() time.Duration { return 8 * s.Warmup }
+// JITWarmup describes the warm-up of Node.js.
+func (s Settings) JITWarmup() string {
+	if s.NodeWarmup == 0 {
+		return "4s"
+	}
+	return count(s.NodeWarmup) + " cycles"
+}
 
 // About describes a peer.
 type About struct {

@@ -128,6 +128,30 @@ func TestJavaTables(t *testing.T) {
 	wantLine(t, d.JavaLimits(), "| queues 5,000 virtual threads | 2 open sockets before, 3 after |")
 }
 
+func TestLatencyTable(t *testing.T) {
+	l := report.Latency{
+		Peers: []report.About{{Name: "Sema"}, {Name: "etcd"}},
+		Environments: []report.Environment{{RoundTrip: time.Millisecond, Sync: 4 * time.Millisecond, Rates: []int{20, 200},
+			Runs: []report.LatencyRun{
+				{Column: "Sema", Rate: 200, P50Ms: 7, P99Ms: 10},
+				{Column: "Sema", Rate: 200, P50Ms: 9, P99Ms: 10},
+				{Column: "etcd", Rate: 200, P50Ms: 12, P99Ms: 20},
+			}}},
+	}
+	wantLine(t, l.Table(), "| 1 | 4 | 6 | 20 | Sema | – | – |")
+	wantLine(t, l.Table(), "| 1 | 4 | 6 | 200 | Sema | 8.00 (7.00 to 9.00) | 10.0 |")
+	wantLine(t, l.Table(), "|  |  |  |  | etcd | 12.0 | 20.0 |")
+}
+
+func TestLatencyDetectsBusyMachine(t *testing.T) {
+	for want, background := range map[bool][]float64{false: {0, 0.02, 1}, true: {0, 0.5, 1}} {
+		l := report.Latency{Environments: []report.Environment{{Background: background}}}
+		if got := l.Noisy(); got != want {
+			t.Errorf("Noisy = %v for %v", got, background)
+		}
+	}
+}
+
 func TestRollingFailover(t *testing.T) {
 	d := report.Data{Rolling: &report.RollingKills{}}
 	for i := 200; i > 0; i-- {

@@ -1,0 +1,127 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/semanode/sema/bench/internal/delay"
+	"github.com/semanode/sema/bench/internal/host"
+	"github.com/semanode/sema/bench/internal/peer"
+	"github.com/semanode/sema/bench/internal/report"
+	"github.com/semanode/sema/bench/internal/stat"
+	"github.com/semanode/sema/bench/internal/workload"
+	"github.com/semanode/sema/internal/load"
+)
+
+// environments returns the delays and rates of the latency case: nodes in different zones, and in different regions.
+func environments() []report.Environment {
+	return []report.Environment{
+		{RoundTrip: time.Millisecond, Sync: 4 * time.Millisecond, Rates: []int{20, 200, 500}},
+		{RoundTrip: 30 * time.Millisecond, Sync: 2 * time.Millisecond, Rates: []int{20, 500}},
+	}
+}
+
+func supportsDelays(peer string) bool { return peer == "sema" || peer == "etcd" }
+
+// latencies measures Sema and etcd with a slow sync and a delayed network.
+func (b *bench) latencies(ctx context.Context) error {
+	peers := slices.DeleteFunc(slices.Clone(b.peers), func(p availablePeer) bool { return !supportsDelays(p.Name()) })
+	if len(b.environments) == 0 || len(peers) == 0 {
+		return nil
+	}
+	result := &report.Latency{Day: b.data.Day, Machine: b.data.Machine, Sync: b.data.Before,
+		Settings: report.Settings{Duration: b.latencyFor, Warmup: b.warmup, Rounds: b.options.rounds}}
+	for _, p := range peers {
+		result.Peers = append(result.Peers, p.about)
+	}
+	for _, env := range b.environments {
+		err := delay.WithSlowSync(env.Sync, func() error { return b.measureEnvironment(ctx, &env, peers) })
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case errors.Is(err, errors.ErrUnsupported):
+			b.logf("skipped: %v", err)
+			b.data.Absent = append(b.data.Absent, "the latency case needs Linux 5.19 or later, with seccomp")
+			return nil
+		case err != nil:
+			b.fail(fmt.Errorf("latency with a round trip of %v: %w", env.RoundTrip, err))
+		}
+		result.Environments = append(result.Environments, env)
+	}
+	b.data.Latency = result
+	return nil
+}
+
+// measureEnvironment adds all results to env. It must run within [delay.WithSlowSync].
+func (b *bench) measureEnvironment(ctx context.Context, env *report.Environment, peers []availablePeer) error {
+	network := delay.NewNetwork(env.RoundTrip)
+	defer network.Close()
+	sync, err := host.MeasureSync(b.dir)
+	if err != nil {
+		return err
+	}
+	env.MeasuredSync = sync.P50
+	if env.MeasuredRoundTrip, err = network.MeasureRoundTrip(); err != nil {
+		return err
+	}
+	for round := 1; round <= b.options.rounds; round++ {
+		for _, p := range peers {
+			busy, err := host.MeasureBusy()
+			if err != nil {
+				return err
+			}
+			env.Background = append(env.Background, busy)
+			err = b.withPeer(ctx, p, peer.Options{Proxy: network.Proxy}, func(running peer.Running) error {
+				return b.measureRates(ctx, env, running, p.about.Name, round)
+			})
+			if err != nil {
+				return fmt.Errorf("%s, round %d: %w", p.about.Name, round, err)
+			}
+		}
+	}
+	return nil
+}
+
+// measureRates adds a run for each rate to env.
+func (b *bench) measureRates(ctx context.Context, env *report.Environment, running peer.Running, column string, round int) (err error) {
+	variants := running.Variants(workload.Case{Mode: load.Cycle, Clients: workload.Shared})
+	access, err := variants[0].Open(ctx, 1) // etcd's first variant is its plain transaction
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, access.Close()) }()
+	for _, rate := range env.Rates {
+		loop := openLoop{rate: rate, warmup: b.warmup, duration: b.latencyFor, seed: uint64(round)}
+		ms, err := loop.run(ctx, access.Dial)
+		if err != nil {
+			return fmt.Errorf("%d cycles/s: %w", rate, err)
+		}
+		if fastest := slices.Min(ms); fastest < report.Milliseconds(env.Limit()) {
+			return fmt.Errorf("an acquire took %.2f ms, less than the limit of %v: it bypassed a delay", fastest, env.Limit())
+		}
+		run := report.LatencyRun{Column: column, Rate: rate, Round: round, Samples: len(ms),
+			P50Ms: stat.Percentile(ms, 50), P99Ms: stat.Percentile(ms, 99)}
+		env.Runs = append(env.Runs, run)
+		b.logf("latency, limit %v, %d cycles/s, round %d: %s: p50 %.1f ms, p99 %.1f ms", env.Limit(), rate, round, column, run.P50Ms, run.P99Ms)
+	}
+	return nil
+}
+
+// replaceLatency returns the stored results of the document out, with the latency case of a new run.
+func replaceLatency(out string, run report.Data) (report.Data, error) {
+	if warnings := run.Warnings(); warnings != "" {
+		return report.Data{}, fmt.Errorf("%s was not updated:\n%s", out, warnings)
+	}
+	data, err := read(out)
+	if err != nil {
+		return report.Data{}, err
+	}
+	data.Latency = run.Latency
+	data.Latency.Separate = true
+	return data, nil
+}

@@ -1,0 +1,61 @@
+//go:build unix
+
+package main
+
+import (
+	"io"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema/bench/internal/report"
+)
+
+const publishedPage = "../docs/concepts/benchmarks.md"
+
+// The measurement fails if an acquire bypasses the delay of the client's link, the nodes' links or the sync.
+func TestLatencyDelaysBothSystems(t *testing.T) {
+	o, err := parse(briefly(t, t.TempDir(), "-only sema,etcd -cases latency -latency-for 500ms"), io.Discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.environments = []report.Environment{{RoundTrip: 10 * time.Millisecond, Sync: 4 * time.Millisecond, Rates: []int{40}}}
+	data, err := measure(t.Context(), o, t.Output())
+	if err != nil || len(data.Failures) > 0 {
+		t.Fatal(err, data.Failures)
+	}
+	if len(data.Absent) > 0 {
+		t.Skip(data.Absent)
+	}
+	if runs := data.Latency.Environments[0].Runs; len(runs) != 2 || runs[0].Samples != 20 || runs[1].Samples != 20 {
+		t.Errorf("got %+v; want 20 samples of each system", runs)
+	}
+}
+
+func TestReplaceLatencyKeepsOtherResults(t *testing.T) {
+	want, err := read(publishedPage)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want.Latency = &report.Latency{Day: "2031-01-02", Separate: true}
+	got, err := replaceLatency(publishedPage, report.Data{Day: "2031-01-02", Latency: &report.Latency{Day: "2031-01-02"}})
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Fatalf("want only the latency case to change; error: %v", err)
+	}
+	page, err := got.Document(document, "figures")
+	if err != nil || !strings.Contains(string(page), "an earlier run") {
+		t.Errorf("the page does not mention the earlier run; error: %v", err)
+	}
+}
+
+func TestReplaceLatencyRejectsIncompleteRun(t *testing.T) {
+	for _, run := range []report.Data{
+		{Latency: &report.Latency{}, Failures: []string{"timeout"}},
+		{Absent: []string{"needs Linux"}},
+	} {
+		if _, err := replaceLatency(publishedPage, run); err == nil {
+			t.Errorf("no error for %+v", run)
+		}
+	}
+}
