@@ -20,6 +20,8 @@ MAX_OPEN = RENEWALS_PER_TTL
 """How many renewals of one grant may be in progress."""
 MAX_UNBATCHED = 16
 """With this many locks in a process, every try of a renewal can still have a connection of its own."""
+LATE_SHARE = 0.75
+"""After this share of a lease, its renewal may end too late. In a backlog, the other locks then go first."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +46,7 @@ class Renewer:
     def __init__(self, backend: Backend, request: Request, grant: Grant) -> None:
         self._backend = backend
         self._request = request
+        self._pacer = _io_thread.loop().pacer
         self._ttl = request.ttl.total_seconds()
         self._created_at = grant.hold.created_at
         self._open: dict[float, asyncio.Task[None]] = {}
@@ -61,11 +64,25 @@ class Renewer:
         """Return the time of `_clock.now` at which to call this again. The owner also calls it after each result."""
         now = _clock.now()
         if now >= self._due and len(self._open) < MAX_OPEN:
-            self._schedule_after(now)
-            self._open[now] = asyncio.create_task(self._renew(now))
+            if self.state.batched:
+                self._schedule_after(now)
+                self._pacer.add(self._start, self.grant.since + LATE_SHARE * self._request.usable_time)
+            else:
+                self._start()
         return self._due if len(self._open) < MAX_OPEN else math.inf
 
-    def cancel(self, before: float = math.inf) -> None:
+    def cancel(self) -> None:
+        """Cancel all renewals, including one that waits to start."""
+        self._pacer.discard(self._start)
+        self._cancel_open(before=math.inf)
+
+    def _start(self) -> None:
+        now = _clock.now()
+        self._pacer.discard(self._start)  # the process may have stopped batching while it waited
+        self._schedule_after(now)
+        self._open[now] = asyncio.create_task(self._renew(now))
+
+    def _cancel_open(self, before: float) -> None:
         """Cancel the renewals that started before a time."""
         for since in list(self._open):
             if since < before:
@@ -99,7 +116,7 @@ class Renewer:
         hold = replace(hold, terms=self._request.terms, created_at=self._created_at or hold.created_at)
         self.grant = Grant(hold, since, self.grant.attempt)
         self.state.error = None
-        self.cancel(before=since)  # so that the lease never moves backward
+        self._cancel_open(before=since)  # so that the lease never moves backward
 
     def _retry_soon(self, error: Exception) -> None:
         self.state.error = error

@@ -18,6 +18,7 @@ from typing import Any
 
 from semanode._runtime import _clock, _log, _native
 from semanode._runtime._alarms import Alarms
+from semanode._runtime._pacer import Pacer
 from semanode._runtime._promise import Promise
 from semanode._runtime._timeouts import MEMORY_RETRY, SWEEP_INTERVAL
 
@@ -61,6 +62,7 @@ class Loop(asyncio.SelectorEventLoop):
         """The jobs for which an exiting process waits."""
         self.alarms = Alarms()
         """One for each lease that is being renewed."""
+        self.pacer = Pacer(self.alarms.__len__)
         self.failed: Promise[BaseException] = Promise()
         """Resolves with the cause if the loop cannot continue. It never runs again, and no other loop replaces it."""
         self._failure: BaseException | None = None

@@ -9,6 +9,7 @@ connections among the kinds of requests.
 - `_router`, `_nodes`, `_scout` and `_resolve` choose the node of each try.
 - `_long_wait`, `_heartbeats` and `_probes` determine when a waiter leaves its node.
 - `_batch` and `_batch_support` combine concurrent tries into one request.
+- `_renewal_groups` turns the renewals that start together into one call.
 - `_direct` and `_blocking` send a try on the calling thread.
 - `_watch`, `_events`, `_survey` and `_status` follow a watch, and collect the status of all nodes.
 - `_http`, `_connections`, `_response` and `_tls` implement HTTP/1.1 and TLS.

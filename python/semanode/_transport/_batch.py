@@ -1,4 +1,4 @@
-"""Combines concurrent tries into requests to /v1/batch. Each call still has its own retries and time limit.
+"""Combines concurrent tries into requests to /v1/batch. Retries and time limits are left to the callers.
 
 No try waits for a batch to fill: a request takes the tries that are queued when it gets its share of the connections.
 Each kind of call has its own queue and share, so a renewal never waits behind an acquire.
@@ -60,9 +60,12 @@ class Item(asyncio.Future[Any]):
     """The result of a try that is queued or part of a request."""
 
     __slots__ = ("call", "group", "try_")
-    call: Call[Any]
-    try_: Try
     group: _Group
+
+    def __init__(self, try_: Try, call: Call[Any]) -> None:
+        super().__init__()
+        self.try_ = try_
+        self.call = call
 
     def cancel(self, msg: object = None) -> bool:
         if self.done():
@@ -151,14 +154,12 @@ class Batcher:
         self._queues: dict[Lane, _Queue] = {}
         self._alarms = Alarms()
 
-    def submit(self, lane: Lane, try_: Try, call: Call[Any]) -> Item:
+    def submit(self, lane: Lane, item: Item) -> Item:
         """Queue a try, and return its future result."""
-        item = Item()
-        item.try_ = try_
-        item.call = call
+        call = item.call
         self._enqueue(lane, item)
         if call.renewal and lane.has_repeated_renewals:
-            self._start_trial_if_due(lane, try_.began, call.renewal.switch_time)
+            self._start_trial_if_due(lane, item.try_.began, call.renewal.switch_time)
         return item
 
     async def wait(self, item: Item, limit: float) -> None:

@@ -13,6 +13,8 @@ from urllib.parse import urlencode
 
 from semanode._backend import Renewal
 from semanode._errors import (
+    InvalidRequest,
+    NotHeld,
     OutcomeUnknown,
     SemaError,
     Unavailable,
@@ -109,6 +111,30 @@ class Call(Generic[T]):
         if self.node:
             descriptions.append(self.node)
         return descriptions
+
+    def is_inconclusive(self, error: BaseException | None) -> bool:
+        """Report whether another node may accept a rejected renewal, as during the rollout of an access token."""
+        return self.keeps_lease and isinstance(error, SemaError) and not isinstance(error, NotHeld)
+
+    def report_failures(self) -> None:
+        """Record the failed tries of a renewal for its lease, which may end before the call does."""
+        if self.renewal:
+            self.renewal.error = self.no_response()
+
+    def final_error(self, error: Exception, *, was_applied: bool = False) -> Exception:
+        """Convert the error that ends the call. With `was_applied`, an earlier call may have taken effect."""
+        if isinstance(error, UnicodeEncodeError):
+            return InvalidRequest("a string cannot be encoded as UTF-8", name=self.name)
+        if not isinstance(error, SemaError):
+            return error
+        if not error.nodes:
+            error.nodes = tuple(self.nodes())
+        if isinstance(error, NotHeld) or was_applied or not self.maybe_applied:
+            return error
+        text = f"an earlier try may have taken effect, and the retry failed: {error.args[0]}"
+        unknown = OutcomeUnknown(text, name=self.name, nodes=error.nodes)
+        unknown.__cause__ = error
+        return unknown
 
     def no_response(self) -> SemaError:
         """Return the error for a call whose time is up."""

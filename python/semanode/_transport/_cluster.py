@@ -20,6 +20,7 @@ from semanode._transport import _status, _wire
 from semanode._transport._call import Call
 from semanode._transport._failover import Failover
 from semanode._transport._lock_calls import AcquireCall, TokenCall, UndoCall
+from semanode._transport._renewal_groups import RenewalGroups
 
 
 class Cluster:
@@ -30,6 +31,7 @@ class Cluster:
     def __init__(self, settings: Settings) -> None:
         self._failover = Failover(settings)
         self._send = self._failover.send
+        self._renewal_groups = RenewalGroups(self._send)
         self._direct = self._failover.direct
         self.ready = self._direct.ready
         token = id(settings.token) if callable(settings.token) else settings.token
@@ -83,6 +85,8 @@ class Cluster:
         call.exempt = True
         call.renewal = renewal or Renewal()
         call.keeps_lease = renewal is not None
+        if call.renewal.batched:
+            return await self._renewal_groups.add(call)
         return await self._send(call)
 
     async def release(self, name: str, token: int, within: float = CALL_TIME, retry: bool = False) -> bool:

@@ -14,7 +14,7 @@ from collections.abc import AsyncGenerator
 from functools import cached_property
 from typing import Any, Generic, NamedTuple, TypeVar, cast
 
-from semanode._errors import InvalidRequest, NotHeld, OutcomeUnknown, SemaError
+from semanode._errors import SemaError
 from semanode._model import Change
 from semanode._runtime import _clock, _timeouts
 from semanode._runtime._limits import Limits
@@ -25,6 +25,7 @@ from semanode._transport._direct import Direct
 from semanode._transport._long_wait import LongWait
 from semanode._transport._nodes import Node
 from semanode._transport._probes import Prober
+from semanode._transport._renewal_groups import GroupTry, RenewalGroup
 from semanode._transport._router import Rotation, Router
 from semanode._transport._scout import Scout
 from semanode._transport._survey import Survey
@@ -97,7 +98,7 @@ class Failover:
 
     def _submit_first(self, call: Call[Any]) -> Item | None:
         """Add the first try of a call to a batch, unless it needs its own request, a lookup or a token function."""
-        if not call.slots or not self.should_batch(call):
+        if call.renewal or not call.slots or not self.should_batch(call):
             return None
         node = self._nodes.current()
         if not node:
@@ -110,12 +111,12 @@ class Failover:
         first.due = first.began + self.switch_time(node, call, call.within)
         first.has_untried_node = len(self._nodes) > 1
         first.optional = call.keeps_claim and first.has_untried_node
-        return self.batcher.submit(Lane(node, call.slots, headers), first, call)
+        return self.batcher.submit(Lane(node, call.slots, headers), Item(first, call))
 
     def should_batch(self, call: Call[Any]) -> bool:
-        """Report whether the next try may share a request. Of the retries, only those of renewals do."""
+        """Report whether the next try may share a request. Of the retries, only those of a `RenewalGroup` do."""
         if call.renewal:
-            return call.renewal.batched
+            return isinstance(call, RenewalGroup)
         if self._calls < 2 or call.wait or call.failures or call.path not in ITEM_FORMATS:
             return False
         node = self._nodes.preferred
@@ -169,15 +170,11 @@ class _Retries(Generic[T]):
             if call.wait:
                 self._avoid_silent_nodes()
             raise
-        except UnicodeEncodeError:
-            raise InvalidRequest("a string cannot be encoded as UTF-8", name=call.name) from None
-        except SemaError as error:
-            if not error.nodes:
-                error.nodes = tuple(call.nodes())
-            if isinstance(error, NotHeld) or self._was_applied or not call.maybe_applied:
+        except (SemaError, UnicodeEncodeError) as error:
+            final = call.final_error(error, was_applied=self._was_applied)
+            if final is error:
                 raise
-            text = f"an earlier try may have taken effect, and the retry failed: {error.args[0]}"
-            raise OutcomeUnknown(text, name=call.name, nodes=error.nodes) from error
+            raise final from final.__cause__
         finally:
             self._tries.cancel_all()
         raise call.no_response()
@@ -205,7 +202,7 @@ class _Retries(Generic[T]):
         call.node = node.name
         if call.failures:
             self._failover.router.budget.earn()
-        if self._tries.is_inconclusive(final.exception()):
+        if call.is_inconclusive(final.exception()):
             self._nodes.avoid(node)
         result = final.result()
         if call.failures or not self._nodes.prefers_leader():
@@ -243,6 +240,8 @@ class _Retries(Generic[T]):
         latest: Try
         if node and self._wait_until - _clock.monotonic() > _timeouts.FIRST_PROBE_AFTER:
             latest = LongWait(node, self._wait_until, self._failover.prober, tolerates_delay=node in self._overdue_at)
+        elif node and isinstance(call, RenewalGroup):
+            latest = GroupTry(node, call, self._nodes)
         else:
             latest = Try(node, self._wait_until)
         expected = max(latest.began, self._wait_until)
@@ -257,25 +256,26 @@ class _Retries(Generic[T]):
         """Send a try in the background: in a batch, or as a request of its own."""
         call = self._call
         node = latest.node
-        if call.renewal and node and self._tries.open:
-            return self._start_further_renewal(node, latest, headers, batched)
+        if call.renewal and node:
+            return self._start_renewal(node, latest, headers)
         if batched and node and call.slots:
-            return self._failover.batcher.submit(Lane(node, call.slots, tuple(headers.items())), latest, call)
-        if call.renewal:  # its try keeps its slot while it is overdue, so that it is never evicted
-            return asyncio.create_task(latest.send(call, headers, _timeouts.MAX_TRY_TIME, call.slots))
+            return self._failover.batcher.submit(Lane(node, call.slots, tuple(headers.items())), Item(latest, call))
         task = asyncio.create_task(latest.send(call, headers, _timeouts.MAX_TRY_TIME))
         if len(self._nodes) > 1 and self._nodes.none_responded():
             self._failover.scout.watch_first(task, latest, call.name, headers)
         return task
 
-    def _start_further_renewal(
-        self, node: Node, latest: Try, headers: dict[str, str], batched: bool
-    ) -> asyncio.Future[T]:
-        """Use the node's own slots, because overdue tries at a frozen node may hold all slots of the renewals."""
-        slots = node.shared.renewals
-        if batched:
-            return self._failover.batcher.submit(Lane(node, slots, tuple(headers.items())), latest, self._call)
-        slot = self._failover.limits.borrow(slots)
+    def _start_renewal(self, node: Node, latest: Try, headers: dict[str, str]) -> asyncio.Future[T]:
+        """Send a try that keeps its slot while it is overdue, so that it is never evicted.
+
+        A further try uses the node's own slots, because tries at a frozen node may hold all slots of the renewals.
+        """
+        limits = self._failover.limits
+        is_further_try = bool(self._tries.open)
+        slots = node.shared.renewals if is_further_try else limits.renewals
+        if isinstance(latest, GroupTry):
+            return latest.submit(self._failover.batcher, Lane(node, slots, tuple(headers.items())))
+        slot = limits.borrow(slots) if is_further_try else slots
         return asyncio.create_task(latest.send(self._call, headers, _timeouts.MAX_TRY_TIME, slot))
 
     async def _follow(self, task: asyncio.Future[T], latest: Try) -> _Setback | None:
@@ -301,8 +301,7 @@ class _Retries(Generic[T]):
             self._leave_open(latest.node, task, failure)
             if isinstance(latest, LongWait) and latest.lacks_expected_heartbeat:
                 self._close_silent_wait(latest.node, task)
-        if call.renewal:
-            call.renewal.error = call.no_response()
+        call.report_failures()
         await self._pause(pause, latest, failure)
 
     def _leave_open(self, node: Node, task: asyncio.Future[T], failure: Failed) -> None:
@@ -310,7 +309,7 @@ class _Retries(Generic[T]):
         self._overdue_at.add(node)
         if failure.avoid:
             node.origin.close_idle()  # they may hang too
-            if isinstance(task, Item):
+            if isinstance(task, Item) or isinstance(self._call, RenewalGroup):
                 node.batches.suspect = True
         if self._call.renewal:  # it keeps its slot
             return

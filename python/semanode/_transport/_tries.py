@@ -7,7 +7,7 @@ import math
 from contextlib import AbstractAsyncContextManager, nullcontext
 from typing import Any, Generic, TypeVar
 
-from semanode._errors import Denied, LimitReached, NotHeld, SemaError, Unauthenticated
+from semanode._errors import Denied, LimitReached, SemaError, Unauthenticated
 from semanode._runtime import _clock
 from semanode._runtime._timeouts import CALL_TIME, FIRST_PROBE_AFTER, MAX_TRY_TIME, SWITCH_TIME
 from semanode._transport._call import Call, Failed, Mismatch
@@ -212,10 +212,6 @@ class OpenTries(Generic[T]):
             task, _ = self.open.popitem()
             task.cancel()
 
-    def is_inconclusive(self, error: BaseException | None) -> bool:
-        """Report whether another node may accept a rejected renewal, as during the rollout of an access token."""
-        return self._call.keeps_lease and isinstance(error, SemaError) and not isinstance(error, NotHeld)
-
     def _cancel_obsolete(self, latest: Try) -> None:
         """Close the earlier tries that are too old, or that a working wait has replaced."""
         replaced = latest.replaces_earlier_tries()
@@ -246,7 +242,7 @@ class OpenTries(Generic[T]):
         error = task.exception()
         if isinstance(error, Failed):
             return error
-        if not self.is_inconclusive(error) or self.final:
+        if not self._call.is_inconclusive(error) or self.final:
             return None
         if any(other is not task for other in self.open):  # that one may still succeed
             return Failed(str(error), maybe_applied=False)
