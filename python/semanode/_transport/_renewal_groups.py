@@ -143,7 +143,10 @@ class GroupTry(Try):
     def submit(self, batcher: Batcher, lane: Lane) -> asyncio.Future[Any]:
         """Queue the renewals. The future succeeds with the last one of the group, and fails if any needs a retry."""
         self._result.add_done_callback(self._cancel_items)
-        for member in self._group.pending:
+        members = list(self._group.pending)
+        if lane.has_repeated_renewals:  # without batches, both lanes would otherwise send the same few renewals
+            members.reverse()
+        for member in members:
             item = _MemberItem(self, member)
             self._items[item] = None
             member.items.append(item)
