@@ -109,15 +109,19 @@ async def test_each_renewal_reports_the_failures_of_its_group() -> None:
     assert all(type(error) is semanode.OutcomeUnknown and error.nodes for error in errors)
 
 
+@pytest.mark.parametrize("cancelled", [True, False])
 @patch.object(_renewer, "MAX_UNBATCHED", -1)
 @in_virtual_time
-async def test_renewal_that_is_cancelled_while_it_waits_to_start_is_not_sent() -> None:
+async def test_waiting_renewal_is_not_sent_after_its_lock_has_ended(cancelled: bool) -> None:
     ttl = timedelta(seconds=30)
     grant = _renewer.Grant(Hold("a", "me", 1, ttl), since=-10, attempt=Attempt("c", 1, 1))
     async with connected(only := current()) as backend:
         renewer = _renewer.Renewer(backend, Request("a", "me", ttl), grant)
         renewer.renew_if_due()
-        renewer.cancel()
+        if cancelled:
+            renewer.cancel()
+        else:
+            renewer.is_over = lambda: True
         await asyncio.sleep(1)
     assert not only.requests
 
@@ -149,3 +153,13 @@ async def test_process_keeps_most_locks_that_it_can_afford(
     nodes = current(touch=delays(then=first_response)), current(), current()
     with charge(Cluster, "renew", 0.06), charge(TokenCall, "body", 0.04), charge(_renewer.Renewer, "_extend", 0.1):
         assert await count_kept(*nodes, count=count, spread=spread) >= kept
+
+
+@in_virtual_time
+async def test_rejected_renewal_moves_to_another_node_although_the_others_succeed() -> None:
+    def reply(_: str, fields: dict[str, Any]) -> Reply:
+        return rejection(0, 403, "DENIED") if fields["name"] == "denied" else success(0)
+
+    async with connected(FakeNode(reply, leader="self"), current()) as backend:
+        await asyncio.gather(renew(backend, "denied"), renew(backend, "held"), return_exceptions=True)
+        assert isinstance(await renew(backend, "denied"), Hold)

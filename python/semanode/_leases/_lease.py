@@ -197,14 +197,18 @@ class Lease:
         assert self.grant
         self._renewer = self.grant.renewer or Renewer(self.session.backend, self.request, self.grant)
         self._renewer.notify = self._after_renewal
+        self._renewer.is_over = self._is_over
         renewing.add(self)
         self._loop.failed.subscribe(self._end_without_loop)
         self._renew_or_expire()
 
+    def _is_over(self) -> bool:
+        return bool(self.lapsed or self._released)
+
     def _renew_or_expire(self) -> None:
         """Report a loss or start a renewal if it is time, and set the alarm that calls this again."""
         assert self.grant and self._renewer
-        if self.lapsed or self._released:
+        if self._is_over():
             self._stop_renewal()
             return
         next_renewal = self._renewer.renew_if_due()
@@ -245,6 +249,7 @@ class Lease:
         if self._renewer:
             self._renewer.cancel()
             self._renewer.notify = None  # ends the reference cycle
+            self._renewer.is_over = None
         if self._lapsed:
             self._free_permits()
         self.ended.resolve(self._lapsed or self._cutoff is not None)

@@ -56,6 +56,8 @@ class Renewer:
         self.state = Renewal(_timeouts.renewal_switch_time(self._ttl))
         self.notify: Callable[[], None] | None = None
         """The owner sets this. It is called after each renewal, whose result is in `grant` or `state.error`."""
+        self.is_over: Callable[[], bool] | None = None
+        """The owner may set this. A renewal that has waited does not start if it returns True."""
         self.replaced = False
         """A renewal has reached another grant with the same token. No further renewal starts."""
         self._schedule_after(grant.since)
@@ -79,6 +81,8 @@ class Renewer:
     def _start(self) -> None:
         now = _clock.now()
         self._pacer.discard(self._start)  # the process may have stopped batching while it waited
+        if self.is_over and self.is_over():
+            return
         self._schedule_after(now)
         self._open[now] = asyncio.create_task(self._renew(now))
 

@@ -29,7 +29,7 @@ class Pacer:
         self._running = False
 
     def add(self, start: Start, deadline: float) -> None:
-        """Call a function soon, earliest deadline first. After that time of `_clock.now`, it yields to all others."""
+        """Call a function soon, earliest deadline first. One whose deadline has passed runs after the others."""
         self._deadlines[start] = deadline
         if not self._running:
             self._running = True

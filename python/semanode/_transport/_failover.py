@@ -197,7 +197,8 @@ class _Retries(Generic[T]):
     def _accept(self, final: asyncio.Future[T]) -> T:
         """Return or raise the final response, and update the preferred node."""
         call = self._call
-        node = self._tries.open[final].node
+        latest = self._tries.open[final]
+        node = latest.node
         assert node
         call.node = node.name
         if call.failures:
@@ -205,6 +206,8 @@ class _Retries(Generic[T]):
         if call.is_inconclusive(final.exception()):
             self._nodes.avoid(node)
         result = final.result()
+        if isinstance(latest, GroupTry) and latest.had_rejection:
+            return result
         if call.failures or not self._nodes.prefers_leader():
             self._nodes.prefer(node)
         return result

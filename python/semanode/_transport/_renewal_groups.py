@@ -129,7 +129,7 @@ class _Member(asyncio.Future[Hold]):
 class GroupTry(Try):
     """One transmission of the pending renewals of a group to one node, in any number of requests."""
 
-    __slots__ = ("_failure", "_group", "_items", "_nodes", "_result")
+    __slots__ = ("_failure", "_group", "_items", "_nodes", "_result", "had_rejection")
     node: Node
 
     def __init__(self, node: Node, group: RenewalGroup, nodes: Nodes) -> None:
@@ -139,6 +139,8 @@ class GroupTry(Try):
         self._items: dict[_MemberItem, None] = {}
         self._failure: Failed | None = None
         self._result: asyncio.Future[Any] = asyncio.Future()
+        self.had_rejection = False
+        """The node has rejected a renewal that another node may accept."""
 
     def submit(self, batcher: Batcher, lane: Lane) -> asyncio.Future[Any]:
         """Queue the renewals. The future succeeds with the last one of the group, and fails if any needs a retry."""
@@ -171,11 +173,13 @@ class GroupTry(Try):
         member = item.member
         is_inconclusive = member.call.is_inconclusive(error)
         if isinstance(error, Failed):
-            self._failure = error
+            if self._failure is None or not error.stale:  # a closed idle connection must not hide a failing node
+                self._failure = error
         elif is_inconclusive and member.items:  # another try may still succeed
             self._failure = Failed(str(error), maybe_applied=False)
         else:
             if is_inconclusive:
+                self.had_rejection = True
                 self._nodes.avoid(self.node)
             member.call.node = self.node.name
             member.fail(member.call.final_error(error))
