@@ -161,5 +161,6 @@ async def test_rejected_renewal_moves_to_another_node_although_the_others_succee
         return rejection(0, 403, "DENIED") if fields["name"] == "denied" else success(0)
 
     async with connected(FakeNode(reply, leader="self"), current()) as backend:
-        await asyncio.gather(renew(backend, "denied"), renew(backend, "held"), return_exceptions=True)
+        await renew(backend, "held")
+        await asyncio.gather(*(renew(backend, name) for name in ("a", "denied", "b")), return_exceptions=True)
         assert isinstance(await renew(backend, "denied"), Hold)
