@@ -158,9 +158,9 @@ async def test_process_keeps_most_locks_that_it_can_afford(
 @in_virtual_time
 async def test_rejected_renewal_moves_to_another_node_although_the_others_succeed() -> None:
     def reply(_: str, fields: dict[str, Any]) -> Reply:
-        return rejection(0, 403, "DENIED") if fields["name"] == "denied" else success(0)
+        return rejection(0, 403, "DENIED") if fields["name"] == "denied" else success(0.1)
 
-    async with connected(FakeNode(reply, leader="self"), current()) as backend:
-        await renew(backend, "held")
-        await asyncio.gather(*(renew(backend, name) for name in ("a", "denied", "b")), return_exceptions=True)
-        assert isinstance(await renew(backend, "denied"), Hold)
+    older = FakeNode(reply)  # has no batches, so the rejection arrives before the other responses
+    async with connected(older, current()) as backend:
+        holds = await asyncio.gather(*(renew(backend, name) for name in ("a", "denied", "b")))
+    assert list(map(type, holds)) == [Hold] * 3

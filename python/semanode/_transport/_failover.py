@@ -197,8 +197,7 @@ class _Retries(Generic[T]):
     def _accept(self, final: asyncio.Future[T]) -> T:
         """Return or raise the final response, and update the preferred node."""
         call = self._call
-        latest = self._tries.open[final]
-        node = latest.node
+        node = self._tries.open[final].node
         assert node
         call.node = node.name
         if call.failures:
@@ -206,8 +205,6 @@ class _Retries(Generic[T]):
         if call.is_inconclusive(final.exception()):
             self._nodes.avoid(node)
         result = final.result()
-        if isinstance(latest, GroupTry) and latest.had_rejection:
-            return result
         if call.failures or not self._nodes.prefers_leader():
             self._nodes.prefer(node)
         return result

@@ -129,7 +129,7 @@ class _Member(asyncio.Future[Hold]):
 class GroupTry(Try):
     """One transmission of the pending renewals of a group to one node, in any number of requests."""
 
-    __slots__ = ("_failure", "_group", "_items", "_nodes", "_result", "had_rejection")
+    __slots__ = ("_failure", "_group", "_items", "_nodes", "_result")
     node: Node
 
     def __init__(self, node: Node, group: RenewalGroup, nodes: Nodes) -> None:
@@ -139,8 +139,6 @@ class GroupTry(Try):
         self._items: dict[_MemberItem, None] = {}
         self._failure: Failed | None = None
         self._result: asyncio.Future[Any] = asyncio.Future()
-        self.had_rejection = False
-        """The node has rejected a renewal that another node may accept."""
 
     def submit(self, batcher: Batcher, lane: Lane) -> asyncio.Future[Any]:
         """Queue the renewals. The future succeeds with the last one of the group, and fails if any needs a retry."""
@@ -179,7 +177,6 @@ class GroupTry(Try):
             self._failure = Failed(str(error), maybe_applied=False)
         else:
             if is_inconclusive:
-                self.had_rejection = True
                 self._nodes.avoid(self.node)
             member.call.node = self.node.name
             member.fail(member.call.final_error(error))
