@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator
+from contextlib import AbstractAsyncContextManager
 from functools import cached_property
 from typing import Any, Generic, NamedTuple, TypeVar, cast
 
@@ -275,7 +276,9 @@ class _Retries(Generic[T]):
         slots = node.shared.renewals if is_further_try else limits.renewals
         if isinstance(latest, GroupTry):
             return latest.submit(self._failover.batcher, Lane(node, slots, tuple(headers.items())))
-        slot = limits.borrow(slots) if is_further_try else slots
+        slot: AbstractAsyncContextManager[None] = slots
+        if is_further_try:
+            slot = limits.borrow(slots)
         return asyncio.create_task(latest.send(self._call, headers, _timeouts.MAX_TRY_TIME, slot))
 
     async def _follow(self, task: asyncio.Future[T], latest: Try) -> _Setback | None:

@@ -18,7 +18,7 @@ async def check_database(database: str, tx: Transaction, driver_connection: Call
     elif database in ("mysql", "mariadb"):
         await check_mysql(tx, claim)
     elif database == "sqlite":
-        await check_sqlite(tx, lambda: driver_connection().in_transaction, claim)
+        await check_sqlite(tx, lambda: bool(driver_connection().in_transaction), claim)
     else:
         raise InvalidRequest(f"cannot fence a transaction in {database}: use PostgreSQL, MySQL, MariaDB or SQLite")
 
