@@ -13,7 +13,7 @@ import inspect
 import json
 import pkgutil
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from types import ModuleType
 from typing import Any, TypedDict
@@ -31,6 +31,7 @@ class Parameter(TypedDict):
 
 
 class API(TypedDict):
+    modules: list[str]
     facts: list[str]  # statements that must remain true
     signatures: dict[str, list[Parameter]]
 
@@ -48,9 +49,10 @@ def exported_names(module: ModuleType) -> list[str]:
     return getattr(module, "__all__", [name for name in defined if not name.startswith("_")])
 
 
-def describe() -> API:
-    api = API(facts=[], signatures={})
-    for module in public_modules():
+def describe(modules: Iterable[ModuleType]) -> API:
+    api = API(modules=[], facts=[], signatures={})
+    for module in modules:
+        api["modules"].append(module.__name__)
         for name in exported_names(module):
             path, value = f"{module.__name__}.{name}", getattr(module, name)
             api["facts"].append(f"{path} is exported")
@@ -152,9 +154,12 @@ def signature_changes(was: list[Parameter], now: list[Parameter]) -> Iterator[st
 def main() -> None:
     match sys.argv[1:]:
         case ["describe"]:
-            json.dump(describe(), sys.stdout, indent=1)
+            json.dump(describe(public_modules()), sys.stdout, indent=1)
         case ["check", file]:
-            if problems := list(incompatibilities(json.loads(Path(file).read_text()), describe())):
+            released: API = json.loads(Path(file).read_text())
+            # Import only the released modules, because a newer one may need a framework such as Django.
+            current = describe(map(importlib.import_module, released["modules"]))
+            if problems := list(incompatibilities(released, current)):
                 sys.exit("\n".join(["The Python API is incompatible with a release:", *problems]))
         case _:
             sys.exit(__doc__)
