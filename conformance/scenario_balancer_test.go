@@ -44,7 +44,6 @@ func twoBalancersCutOff(s *scene) {
 
 // queueBehindBalancer is like [scene.queueAtTarget], but moves the waiter's probes to the other nodes.
 func (s *scene) queueBehindBalancer() (blocker, waiter *acquisition) {
-	const probeTime = 1200 * time.Millisecond // a waiter's node has given a sign of life after this time
 	all := s.cluster.Nodes()
 	s.eventually(func(context.Context) error {
 		s.cluster.Balancer().Rotate(s.cluster.Target())

@@ -21,6 +21,8 @@ const (
 	abandonedAfter = 15 * time.Second
 	// longWait exceeds the 20 s after which the Python client replaces its pending request with a new one.
 	longWait = 22 * time.Second
+	// probeTime is the time after which a waiter's node has given a sign of life.
+	probeTime = 1200 * time.Millisecond
 )
 
 // nodeFailure: when the client's node fails, a holder keeps its lock and a waiter keeps its queue position.
@@ -69,7 +71,7 @@ func followerSlowThenPaused(s *scene) {
 // takes 0.8 s. That delays both the last sign of life and the handshake with the next node.
 func followerPausedOnSlowNetwork(s *scene) {
 	slow := proxy.Fault{Responses: proxy.Delay, Latency: 800 * time.Millisecond}
-	blocker, first := s.queueAtTarget()
+	blocker, first := s.settleAtTarget()
 	second := s.rival(job).awaitQueued()
 	stalls := s.measureStalls()
 	moved := s.watchForMove()
@@ -156,6 +158,23 @@ func (s *scene) queueAtTarget() (blocker, waiter *acquisition) {
 			waiter.release()
 		}
 		return err
+	})
+	return blocker, waiter
+}
+
+// settleAtTarget is like [scene.queueAtTarget], but also waits for the target's first sign of life. Until then, a client
+// that was slow to connect may rightly leave: it has used up most of its timeout, or is already connecting to the next node.
+func (s *scene) settleAtTarget() (blocker, waiter *acquisition) {
+	s.eventually(func(context.Context) error {
+		moved := s.watchForMove()
+		blocker, waiter = s.queueAtTarget()
+		s.sleep(probeTime)
+		if !moved() {
+			return nil
+		}
+		blocker.release()
+		waiter.release()
+		return fmt.Errorf("%s does not stay at its first endpoint", waiter.ID)
 	})
 	return blocker, waiter
 }
