@@ -91,7 +91,11 @@ func testGenerated(t *testing.T, semanode string, drivers []driver.Config) {
 		selected := slices.DeleteFunc(slices.Clone(drivers), func(d driver.Config) bool { return !slices.Contains(names, d.Name) })
 		// A seed needs about 3 s of CPU time for each driver. At this pace, two cores have time to spare.
 		startInterval := time.Duration(len(selected)) * 2 * time.Second
-		runSeeds(seeds, startInterval, func(seed uint64) {
+		parallel := max(1, *parallelSeeds)
+		if isExtra := seeds.First != *firstSeed; isExtra {
+			parallel = 1 // a slow machine would leave as many cases unjudged again
+		}
+		runSeeds(seeds, parallel, startInterval, func(seed uint64) {
 			r := &seedRun{seed: seed, schedule: schedule.Draw(seed)}
 			if err := r.run(t, semanode, selected, all); err != nil {
 				t.Errorf("seed %d: %v\n%s\nRepeat with: %s", seed, err, r.schedule, repeatCommand(seed))
@@ -119,9 +123,9 @@ func minJudgedPercents() (common, rare int) {
 }
 
 // runSeeds runs seeds concurrently, and waits for them.
-func runSeeds(seeds judge.Seeds, startInterval time.Duration, run func(seed uint64)) {
+func runSeeds(seeds judge.Seeds, parallel uint, startInterval time.Duration, run func(seed uint64)) {
 	var runs sync.WaitGroup
-	slots := make(chan struct{}, max(1, *parallelSeeds))
+	slots := make(chan struct{}, parallel)
 	for i := range seeds.Count {
 		slots <- struct{}{}
 		runs.Go(func() {
