@@ -116,7 +116,7 @@ def test_stale_token_gives_503(server: Server, database: Database) -> None:
     database.connection.execute("INSERT INTO sema_fence VALUES ('accounts/2', %s)", [higher_token])
     assert server.post("/transfer/1/2/5") == 503
     assert database.balances() == [100, 100]
-    assert str(higher_token) in server.log.read_text()
+    until(lambda: str(higher_token) in server.log.read_text(), "the server logs the higher token")
 
 
 def test_visitor_leaves_while_waiting(server: Server, database: Database, client: semanode.Client) -> None:
@@ -152,7 +152,7 @@ def test_revoked_holder_reports_its_commit(server: Server, database: Database, c
         await_renewal(client)  # the holder has processed that response
     assert visitor.status() == 204
     assert not list(client.list())
-    assert "revoked" in server.log.read_text()
+    until(lambda: "revoked" in server.log.read_text(), "the server logs the revocation")
     assert database.balances() == [95, 105]
     assert not database.lost_updates()
 
