@@ -99,6 +99,9 @@ func TestRollbackWithClockTokens(t *testing.T) {
 	// The release finds the entry on its disk, or receives it from the leader.
 	c.node = nil
 	for _, dir := range []string{c.dirs[2], before} {
+		// Begin a new term, because a leader that has seen the newer log would rightly report the reverted disk.
+		c.makeLeader(0)
+		c.makeLeader(1)
 		c.dirs[2] = dir
 		c.launch(2, oldProgram)
 		old := c.processes[2]
