@@ -115,13 +115,15 @@ def test_failure_is_reported_once_memory_is_free_again() -> None:
     lock = client.lock("a", ttl=3600)
     lock.acquire()
     limits, report = resource.getrlimit(resource.RLIMIT_AS), loop._report
-    _loop.REPORT_MEMORY = 2**26  # more than the allocator has in stock
+    usual_memory = _loop.REPORT_MEMORY
+    _loop.REPORT_MEMORY = 2**31  # more than the allocator has in stock, even in a free-threaded Python
 
     def report_without_memory(failure):
         loop._report = report
         resource.setrlimit(resource.RLIMIT_AS, (1, limits[1]))
         reported = report(failure)
         resource.setrlimit(resource.RLIMIT_AS, limits)
+        _loop.REPORT_MEMORY = usual_memory
         print(reported)
         return reported
 

@@ -27,8 +27,12 @@ Function = Callable[[], object]
 FAILED = "the client's I/O thread has failed: restart the process"
 REPORT_MEMORY = 256 * 1024
 """The bytes that must be free before a failure is reported. A report that runs out of memory is lost."""
-RESERVED_MEMORY = 4 * 1024 * 1024
-"""The address space that the thread keeps for that report. It is never written to, so it uses no physical memory."""
+FREE_THREADED = "free-threading" in sys.version
+RESERVED_MEMORY = (128 if FREE_THREADED else 4) * 1024 * 1024
+"""The address space that the thread keeps for that report. It is never written to, so it uses no physical memory.
+
+The allocator of a free-threaded Python requests address space in much larger blocks.
+"""
 
 
 class _Selector(_native.selectors.DefaultSelector):
