@@ -52,3 +52,26 @@ func TestAccessTokenGrantsAccess(t *testing.T) {
 		t.Errorf("with an invalid name: %+v", r)
 	}
 }
+
+func TestRejectionSuggestsCredentialsOnlyIfMissing(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	accessFile := filepath.Join(dir, "access.yaml")
+	must(t, os.WriteFile(accessFile, []byte("identities: [{name: worker, tokens: []}]\nrules: [{who: [worker], rights: [admin]}]\n"), 0o600))
+	unknownToken := filepath.Join(dir, "token")
+	must(t, os.WriteFile(unknownToken, []byte(semanode(t, "token", "new", "other").stdout), 0o600))
+	sh := shell{t, startNodes(t, 1, "--access-file", accessFile).grpc[0]}
+
+	const hint = "pass --token-file, set $SEMANODE_AUTH_TOKEN"
+	for _, command := range []string{"acquire job", "get job", "list", "watch job", "members", "status"} {
+		t.Log(command)
+		args := strings.Fields(command)
+		expectContains(t, sh.run(args...).stderr, "not identified", hint)
+
+		stderr := sh.run(append(args, "--token-file", unknownToken)...).stderr
+		expectContains(t, stderr, "unknown token")
+		if strings.Contains(stderr, hint) {
+			t.Errorf("%s has a token, but suggests passing one: %s", command, stderr)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/semanode/sema/cmd/semanode/internal/child"
+	"github.com/semanode/sema/cmd/semanode/internal/connect"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
@@ -57,6 +58,7 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	}
 	if parsed {
 		err = nameVariables(cmd, err)
+		err = connect.SuggestCredentials(cmd, err)
 	}
 	if exit.Code(err) == exit.Failure && ctx.Err() != nil && !errors.Is(err, exit.ErrInterrupted) {
 		err = fmt.Errorf("%w: %w", context.Cause(ctx), err)
