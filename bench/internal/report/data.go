@@ -44,16 +44,12 @@ type Settings struct {
 	Rounds   int           `json:"rounds"`
 	// JavaWarmup is how long each system runs the Java cases before the first round.
 	JavaWarmup time.Duration `json:"javaWarmup,omitempty"`
-	// NodeWarmup is the number of cycles that warm up Node.js. It is 0 in results that were measured
-	// after a warm-up of 4 s instead.
+	// NodeWarmup is the number of cycles that warm up Node.js.
 	NodeWarmup int `json:"nodeWarmupCycles,omitempty"`
 }
 
 // JITWarmup describes the warm-up of Node.js.
 func (s Settings) JITWarmup() string {
-	if s.NodeWarmup == 0 {
-		return "4s"
-	}
 	return count(s.NodeWarmup) + " cycles"
 }
 
