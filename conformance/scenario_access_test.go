@@ -5,6 +5,7 @@ package conformance
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/semanode/sema/conformance/internal/nodes"
@@ -98,17 +99,14 @@ func rejectedTokenConnections(s *scene) {
 	}
 	stalls := s.measureStalls()
 	holders := s.openWithToken(s.driver, s.cluster.Endpoints(), tokenRejectedByAll).hold(job, locks, renewalTTL)
-	began := time.Now()
-	before := map[*nodes.Balancer]int{}
-	for _, b := range s.cluster.Balancers() {
-		before[b] = b.Accepted()
-	}
+	began := protocol.Now()
 
-	requireWithin := func(budgets int) {
+	requireWithin := func(budgets int, until protocol.Micros) {
 		inUse := locks + 1 // one for each concurrent request over HTTP/1.1, and a stream
+		refills := int((until - began).Duration() / redialInterval)
+		limit := inUse + budgets*(redialBurst+refills)
 		for _, b := range s.cluster.Balancers() {
-			opened := b.Accepted() - before[b]
-			limit := inUse + budgets*(redialBurst+int(time.Since(began)/redialInterval))
+			opened := b.AcceptedBefore(until) - b.AcceptedBefore(began)
 			if opened > limit { // a late response rightly causes a further connection
 				stalls.failf("the client opened %d connections to one endpoint, want at most %d", opened, limit)
 			}
@@ -119,15 +117,20 @@ func rejectedTokenConnections(s *scene) {
 	for _, holder := range holders {
 		holder.awaitLost()
 	}
-	requireWithin(1)
 	for _, holder := range holders {
 		holder.leave()
 	}
+	var blockEnds []protocol.Micros
 	for _, holder := range holders {
 		holder.awaitOutcome(protocol.Lost)
+		blockEnds = append(blockEnds, holder.observations().ended.At)
 		s.rival(holder.Name).release()
 	}
-	requireWithin(2) // releases have their own budget
+
+	// Releases have their own budget. They begin when a block ends, which precedes the driver's report of the loss if
+	// the client stops the block itself.
+	requireWithin(1, slices.Min(blockEnds))
+	requireWithin(2, protocol.Now())
 }
 
 // holdAtTarget returns a holder whose client uses only the target. See [scene.queueAtTarget].

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/semanode/sema/conformance/protocol"
 	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/network/proxy"
 )
@@ -19,8 +20,8 @@ type Balancer struct {
 	Proxy *proxy.Proxy
 
 	mu       sync.Mutex
-	rotation []*Node // the first one gets the next connection
-	accepted int
+	rotation []*Node           // the first one gets the next connection
+	accepted []protocol.Micros // the time of each connection, in order
 }
 
 func startBalancer(nodes []*Node) (*Balancer, error) {
@@ -39,11 +40,12 @@ func (b *Balancer) Rotate(first *Node, others ...*Node) {
 	b.rotation = append([]*Node{first}, others...)
 }
 
-// Accepted returns the number of connections so far.
-func (b *Balancer) Accepted() int {
+// AcceptedBefore returns the number of connections that arrived before the given time.
+func (b *Balancer) AcceptedBefore(t protocol.Micros) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.accepted
+	count, _ := slices.BinarySearch(b.accepted, t)
+	return count
 }
 
 func (b *Balancer) dial(ctx context.Context) (conn net.Conn, err error) {
@@ -59,7 +61,7 @@ func (b *Balancer) dial(ctx context.Context) (conn net.Conn, err error) {
 func (b *Balancer) advance() []*Node {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.accepted++
+	b.accepted = append(b.accepted, protocol.Now())
 	order := b.rotation
 	b.rotation = slices.Concat(order[1:], order[:1])
 	return order
