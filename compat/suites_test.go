@@ -81,9 +81,12 @@ const outdatedPythonTest = "tests/test_contract.py::test_a_refused_attempt_may_a
 // flakyPythonTest of aff331e fails if the released client needs a millisecond to send its first request. It uses no node.
 const flakyPythonTest = "tests/test_cluster.py::test_acquire_that_waits_keeps_its_place"
 
-// laggingWatchTest of eae0766d expects a new watch to show the latest grant, although a follower may lag. Later
-// releases have a corrected test of the same name.
-const laggingWatchTest = "tests/test_cluster.py::test_watch_fails_over_to_another_node"
+// laggingWatchTests expect a new watch to show the latest grant, although a follower may lag. The keys are releases.
+// Later releases have a corrected version of the test.
+var laggingWatchTests = map[string]string{
+	"aff331e":  "tests/test_cluster.py::test_watch_goes_on_at_another_node",
+	"eae0766d": "tests/test_cluster.py::test_watch_fails_over_to_another_node",
+}
 
 // TestSuitePython runs the tests of the released Python package.
 func TestSuitePython(t *testing.T) {
@@ -94,8 +97,8 @@ func TestSuitePython(t *testing.T) {
 		forNodeVersions(t, r, func(t *testing.T, semanode string) {
 			cmd := exec.Command(pythonForSuite(t, r), "-m", "pytest", "-q", "-n", "4", "-p", "no:cacheprovider",
 				"--deselect", outdatedPythonTest, "--deselect", flakyPythonTest)
-			if r.commit == "eae0766d" {
-				cmd.Args = append(cmd.Args, "--deselect", laggingWatchTest)
+			if test, ok := laggingWatchTests[r.commit]; ok {
+				cmd.Args = append(cmd.Args, "--deselect", test)
 			}
 			runSuite(t, cmd, r.pythonPath(t), "SEMANODE="+semanode)
 		})
