@@ -9,7 +9,7 @@ import (
 
 const (
 	// maxLeaderStall is how long a follower that has lost contact with the leader still reports it. Waiters must leave
-	// such a follower within 3 s, so it does not wait for a long election timeout.
+	// such a follower before their queue positions expire, so it does not wait for a long election timeout.
 	maxLeaderStall = 2 * time.Second
 	// fastPollPeriod is the interval of polls if the election timeout is long; see [Node.pollPeriod].
 	fastPollPeriod = 200 * time.Millisecond
