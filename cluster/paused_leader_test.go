@@ -184,3 +184,40 @@ func TestWaiterLeavesAPartitionedFollowerDespiteALongElectionTimeout(t *testing.
 		time.Sleep(time.Second) // until the partition has ended
 	})
 }
+
+// inboundPausableNetwork holds back only the connections that other nodes open.
+type inboundPausableNetwork struct{ pausableNetwork }
+
+func (p *inboundPausableNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	return p.Network.Dial(ctx, addr)
+}
+
+// The follower's polls keep working, because they use a connection that the follower has opened.
+func TestFollowerReportsNoLeaderIfOnlyRaftHeartbeatsStop(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const electionTimeout = 10 * time.Second
+		networks := map[string]*inboundPausableNetwork{}
+		h := startHarness(t, 3, func(c *cluster.Config) {
+			networks[c.ID] = &inboundPausableNetwork{pausableNetwork{Network: c.Host.Network}}
+			c.Host.Network = networks[c.ID]
+			c.ElectionTimeout = electionTimeout
+		})
+		follower := h.follower()
+		time.Sleep(5 * time.Second)
+
+		inbound := &networks[follower.ID()].gate
+		inbound.Shut()
+		defer inbound.Open()
+		time.Sleep(2 * time.Second)
+		if !h.probeFindsLeader(follower) {
+			t.Error("the follower reports no leader after only 2s")
+		}
+		time.Sleep(electionTimeout/4 + 10*time.Millisecond)
+		if h.probeFindsLeader(follower) {
+			t.Error("the follower still reports a leader after 2s plus a quarter of the election timeout")
+		}
+		if follower.Leader().ID == "" {
+			t.Error("Raft has already abandoned the leader")
+		}
+	})
+}
