@@ -55,6 +55,9 @@ func (s *scene) open(d *driver.Driver, endpoints []string) *client {
 func (s *scene) openWithToken(d *driver.Driver, endpoints []string, accessToken string) *client {
 	c := &client{scene: s, driver: d, id: s.uniqueID("client")}
 	s.must(d.Send(protocol.Command{Op: protocol.OpOpen, Client: c.id, Endpoints: endpoints, AccessToken: accessToken}))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.clients = append(s.clients, c)
 	return c
 }
 
@@ -64,10 +67,12 @@ func (c *client) warmUp() {
 	s.eventually(func(context.Context) error {
 		a := c.acquire("warm-up", options{})
 		a.release()
-		if !s.network().SentOverHTTP2(a.Owner) {
-			return errors.New("the client does not acquire over HTTP/2")
+		for _, n := range s.cluster.Nodes() {
+			if n.Proxy.SentOverHTTP2(a.Owner) {
+				return nil
+			}
 		}
-		return nil
+		return errors.New("the client does not acquire over HTTP/2")
 	})
 }
 

@@ -45,6 +45,16 @@ func (s *subject) runAcquisitions() {
 	}
 }
 
+// checkRecovery requires that every client of the run acquires and releases another lock. All faults and all other
+// acquisitions must have ended.
+func (s *subject) checkRecovery() {
+	s.rival(s.lockName("leader-elected", 0)).release()
+	for i, c := range s.clients {
+		c.acquire(s.lockName("recovered", i), options{}).release()
+		s.record(finding{property: recovered})
+	}
+}
+
 func (s *subject) startCases(cases *sync.WaitGroup) {
 	defer s.run.starting.Done()
 	var clients []caseClient

@@ -67,6 +67,7 @@ func (r *seedRun) run(t *testing.T, semanode string, drivers []driver.Config, al
 	if err := r.runFaults(ctx); err != nil {
 		return fmt.Errorf("%w\n%s", err, logTails(dir))
 	}
+	r.forEachSubject((*subject).checkRecovery)
 	for _, s := range r.subjects {
 		measured := r.meter.measurements(s.driver)
 		if *explain {

@@ -39,12 +39,13 @@ var (
 	balancedLoss     = judge.Property{Name: "balanced loss", Condition: noNeedlessLoss.Condition}
 	balancedFairness = judge.Property{Name: "balanced fairness", Condition: fairness.Condition + ", and its load balancer selected one", Rare: true}
 	nothingLeft      = judge.Property{Name: "nothing left behind", Condition: "no earlier renewal could still be in transit"}
+	recovered        = judge.Property{Name: "recovery", Condition: "the faults had ended"}
 	batched          = judge.Property{Name: "batched", Condition: `the holder renewed in a batch, as the feature "batch" requires`}
 )
 
 // commonProperties are those of every driver.
 var commonProperties = []judge.Property{
-	safety, leaseStart, overlap, cancellation, noNeedlessLoss, fairness, balancedLoss, balancedFairness, nothingLeft,
+	safety, leaseStart, overlap, cancellation, noNeedlessLoss, fairness, balancedLoss, balancedFairness, nothingLeft, recovered,
 }
 
 // results are those of one driver for all seeds. The fields are guarded by mu while seeds are running.

@@ -53,7 +53,7 @@ func TestConformance(t *testing.T) {
 	}
 	drivers := selectDrivers(t, node)
 	t.Run("Generated", func(t *testing.T) { testGenerated(t, node, drivers) }) // alone, so that it can judge most cases
-	for _, sc := range scenarios {
+	for _, sc := range slices.Concat(recoveryScenarios(), scenarios) {
 		for _, d := range drivers {
 			t.Run(sc.name+"/"+d.Name, func(t *testing.T) {
 				t.Parallel()
@@ -87,6 +87,7 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 			}
 			d.Args = []string{build(t, "./drivers/cli"), cli}
 			d.WindsDown = true
+			d.ProcessPerLock = true
 		case "python-threads", "python-asyncio":
 			d.Args = []string{*python, "drivers/python/main.py", strings.TrimPrefix(name, "python-")}
 			d.Env = env()

@@ -39,6 +39,7 @@ type scene struct {
 
 	mu           sync.Mutex
 	rand         *rand.Rand
+	clients      []*client
 	acquisitions []*acquisition
 }
 
