@@ -50,6 +50,7 @@ type node struct {
 	retired    bool      // the connection is being closed
 	avoidUntil time.Time // the node was unreachable; avoid it until this time or until it is connected
 	hungUntil  time.Time // the node ignored or alone rejected calls; avoid it until this time or until one succeeds
+	search     leaderSearch
 
 	// See connectionOrSubstitute. These are also guarded by nodes.mu.
 	rejected       bool
@@ -129,7 +130,7 @@ type nodes struct {
 	resolver   *nameResolver     // nil if no endpoint has a host name
 	configured int               // the number of configured endpoints, which come first in endpoints
 	slowCalls  retry.SlowCalls
-	closing    sync.WaitGroup // connections that are being closed
+	closing    sync.WaitGroup // connections that are being closed or replaced
 
 	mu           sync.Mutex
 	closed       bool
@@ -291,6 +292,7 @@ func (ns *nodes) succeeded(n *node, leader string) {
 	defer ns.mu.Unlock()
 	n.avoidUntil = time.Time{}
 	n.hungUntil = time.Time{}
+	n.search.confirmed = false
 	if ns.preferred == nil && !n.retired {
 		ns.preferred = n
 	}

@@ -82,6 +82,9 @@ func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent
 	if t.countRejection(err) {
 		return false, t.finalError(rejectionError(err))
 	}
+	if errors.Is(err, sema.ErrOutcomeUnknown) {
+		t.nodes.lostLeader(t.life, n, false)
+	}
 	if action == tryAnother && errors.Is(err, sema.ErrOutcomeUnknown) && t.lastUnknown != n && (t.kind != waitCall || t.nodes.local) {
 		// The node is healthy but has just lost its leader. It will be among the first to learn of the
 		// next one. A waiter cannot afford to stay: if only this node is cut off, its queue position is running out.
@@ -108,7 +111,9 @@ func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent
 		t.nodes.failed(n, !sent, t.hangPenalty(ctx, err, sent))
 		return false, nil
 	}
-	if !t.nodes.redirected(n, notLeader.Leader.GRPCAddr) || t.hops == maxHops {
+	usableHint := t.nodes.redirected(n, notLeader.Leader.GRPCAddr)
+	t.nodes.lostLeader(t.life, n, !usableHint)
+	if !usableHint || t.hops == maxHops {
 		return false, nil
 	}
 	t.hops++

@@ -42,6 +42,16 @@ const (
 	PingInterval, PingTimeout = 12 * time.Second, MaxResponseTime + time.Second
 )
 
+// New connections to a client's only endpoint, while its node has no leader.
+const (
+	// MinLeaderSearchPause precedes the first one. Most elections end sooner, and a waiter's queue position lasts longer.
+	MinLeaderSearchPause = time.Second
+	// MaxLeaderSearchPause keeps the later ones within the documented time to reconnect.
+	MaxLeaderSearchPause = 4 * time.Second
+	// LeaderSearchTime is how long the search continues after a failed try. A pending call fails again within that time.
+	LeaderSearchTime = 5 * time.Second
+)
+
 // Probes of a node that has pending calls and sends nothing.
 const (
 	CheckInterval      = 350 * time.Millisecond // how often its connection is checked
