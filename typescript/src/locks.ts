@@ -5,7 +5,7 @@ import { recentLeaseTime } from "./clock.js";
 import type { Dispatcher } from "./dispatcher.js";
 import { LockLostError, type PackedError } from "./errors.js";
 import { type AcquiredLock, HeldLock } from "./lock.js";
-import { checkNested, type Enclosing, enclosing, runUnder, underHeader } from "./nesting.js";
+import { checkNested, type Enclosing, enclosing, type Frame, runUnder, underHeader } from "./nesting.js";
 import type { AcquireRequest, Grant, Operation } from "./protocol.js";
 import type { Settings } from "./settings.js";
 import * as thread from "./thread.js";
@@ -36,17 +36,18 @@ export class Locks {
   async run<T>(name: string, options: LockOptions, work: Work<T>): Promise<T> {
     const entry = await this.acquire(name, options, Number.POSITIVE_INFINITY, true);
     const { lock } = entry;
+    const frame: Frame = { entry };
     try {
       let result: T;
       try {
-        result = await runUnder(entry, work);
+        result = await runUnder(frame, () => work(lock));
       } catch (error) {
         return await endAfterFailure(lock, error);
       }
       await lock.end();
       return result;
     } finally {
-      entry.finished = true;
+      frame.entry = undefined;
       this.#working.delete(lock);
       this.#dispatcher.wake();
     }

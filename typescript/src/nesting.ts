@@ -15,21 +15,29 @@ export interface Enclosing {
   readonly lock: HeldLock;
   readonly fields: AcquireFields;
   warned?: boolean;
-  /** The `withLock` call has ended. */
-  finished?: boolean;
 }
 
-const storage = new AsyncLocalStorage<Enclosing[]>();
+/**
+ * One `withLock` call, which must clear `entry` when it ends. A lock retains the context of its acquire, so a job that
+ * schedules its next run under its lock would otherwise retain the locks of all earlier runs.
+ */
+export interface Frame {
+  entry: Enclosing | undefined;
+}
 
-/** Returns the locks of the `withLock` calls that the caller runs in, outermost first. Some may have ended. */
+const storage = new AsyncLocalStorage<Frame[]>();
+
+/** Returns the locks of the running `withLock` calls around the caller, outermost first. Some may no longer be held. */
 export function enclosing(): Enclosing[] {
-  return storage.getStore() ?? [];
+  const frames = storage.getStore() ?? [];
+  return frames.map(({ entry }) => entry).filter((entry) => entry !== undefined);
 }
 
-export function runUnder<T>(entry: Enclosing, work: (lock: HeldLock) => T): T {
-  const entries = enclosing().filter(({ finished }) => !finished);
-  entries.push(entry);
-  return storage.run(entries, work, entry.lock);
+export function runUnder<T>(frame: Frame, work: () => T): T {
+  const inherited = storage.getStore() ?? [];
+  const frames = inherited.filter(({ entry }) => entry !== undefined);
+  frames.push(frame);
+  return storage.run(frames, work);
 }
 
 /** Returns the Sema-Under header. If the locks exceed its limits, the innermost are kept. */

@@ -52,5 +52,7 @@ describe("a process", { concurrency: true, timeout }, () => {
     await awaitState(t, node.client(), "idle", 0, 0);
   });
 
+  it("frees the locks of a job that schedules itself inside withLock", (t) => start(t, "rescheduled.js").exited);
+
   it("has no unhandled rejections", (t) => start(t, "rejections.js").exited);
 });
