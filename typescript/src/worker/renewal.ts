@@ -115,13 +115,16 @@ export class Renewal {
     if (cutoff) this.lease.cutOff(cutoff.reason, cutoff.renewableFor);
   }
 
-  async #renew(sent: number): Promise<void> {
+  async #renew(now: number): Promise<void> {
     const scope = new Scope();
     const tries = new Tries(this.#session.nodes);
     tries.callerRejected = this.#callerRejected;
     this.#pending.set(scope, tries);
-    this.#due = this.#dueAfter(sent);
+    this.#due = this.#dueAfter(now);
     try {
+      await this.#session.turns.renewals.wait(scope);
+      scope.check();
+      const sent = recentLeaseTime();
       await this.#send(monotonic() + this.#ttl, scope, tries);
       this.lease.extend(sent + leaseDuration(this.#ttl));
       this.failure = "";

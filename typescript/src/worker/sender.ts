@@ -112,6 +112,7 @@ export class Sender {
     }
     let started: Try | undefined;
     try {
+      if (this.#isScheduledRenewal) await this.#cluster.turns.httpRenewals.wait(this.#scope);
       if (usesLane && this.#canUseStream()) return;
       started = await this.#startOverHttp();
       await this.#awaitSwitch(started);
