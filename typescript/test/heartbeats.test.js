@@ -140,6 +140,7 @@ virtual("the repeat of a wait uses none of the idle connections, which may lead 
 // Motivation: during an election, no node has a leader.
 virtual("a waiter leaves a node whose heartbeat reports no leader, but not within 1.9 s", async () => {
   const { cluster, nodes } = await behindBalancer();
+  await delay(100); // the long wait has begun
   nodes[0].leader = false;
   await delay(5000);
   nodes[1].leader = false;

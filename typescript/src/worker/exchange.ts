@@ -3,6 +3,7 @@ import type { Socket } from "node:net";
 import { monotonic } from "../clock.js";
 import { messageOf } from "../errors.js";
 import { Failure, REFUSED, TIMED_OUT } from "./failure.js";
+import type { Health } from "./pool.js";
 
 export const MAX_BODY = 64 << 20;
 
@@ -30,23 +31,29 @@ function rememberGrant(socket: Socket, text: string): void {
   if (GRANT.test(text)) lastGrants.set(socket, text);
 }
 
+function healthOf({ statusCode = 0, headers }: http.IncomingMessage): Health {
+  if (statusCode === 401 || statusCode === 403) return "rejected";
+  if (headers["sema-leader"] === "none") return "no leader";
+  return statusCode < 500 ? "has leader" : "unknown";
+}
+
 /** One request and its response. Its promises reject with a Failure. The caller must close it. */
 export class Exchange {
   readonly response: Promise<http.IncomingMessage>;
   readonly #request: http.ClientRequest;
   #timer: NodeJS.Timeout | undefined;
   #aborted: Failure | undefined;
-  #onClose: ((rejected: boolean) => void) | undefined;
-  #rejected = false;
+  #onClose: ((health: Health) => void) | undefined;
+  #health: Health = "unknown";
   sentAt: number | undefined;
 
-  /** `onClose` is called once. `rejected` means that the response has rejected the credentials or permissions. */
-  constructor(request: http.ClientRequest, body: string | undefined, onClose: (rejected: boolean) => void) {
+  /** `onClose` is called once. */
+  constructor(request: http.ClientRequest, body: string | undefined, onClose: (health: Health) => void) {
     this.#onClose = onClose;
     this.#request = request;
     this.response = new Promise((resolve, reject) => {
       request.on("response", (response) => {
-        this.#rejected = response.statusCode === 401 || response.statusCode === 403;
+        this.#health = healthOf(response);
         resolve(response);
       });
       request.on("error", (error) => reject(this.failure(error)));
@@ -108,6 +115,11 @@ export class Exchange {
     return new Failure(hint ?? message.trim(), { maybeApplied, fault });
   }
 
+  /** Records that the node could not reach a leader, which its Sema-Leader header shows only after some seconds. */
+  noteNoLeader(): void {
+    this.#health = "no leader";
+  }
+
   /** Closes the connection, so that no later request uses it. */
   discard(): void {
     this.#request.socket?.destroy();
@@ -117,7 +129,7 @@ export class Exchange {
   close(): void {
     this.limit();
     this.#request.destroy();
-    this.#onClose?.(this.#rejected);
+    this.#onClose?.(this.#health);
     this.#onClose = undefined;
   }
 }

@@ -1,5 +1,6 @@
 import type { IncomingMessage } from "node:http";
 import { monotonic } from "../clock.js";
+import { NotHeldError } from "../errors.js";
 import type { Fields } from "../protocol.js";
 import type { Call } from "./call.js";
 import type { FirstContact } from "./contact.js";
@@ -31,6 +32,7 @@ interface Options {
 export class HttpTry extends Try {
   readonly response: Promise<Fields>;
   readonly #call: Call;
+  readonly #streams: Streams;
   readonly #exchange: Exchange;
   readonly #longWait: LongWait | undefined;
 
@@ -50,6 +52,7 @@ export class HttpTry extends Try {
     const isLong = this.wait > FIRST_PROBE_AFTER;
     const noteSuccess = streams.noteRequest(node, call);
     this.#call = call;
+    this.#streams = streams;
     this.#exchange = transport.open(node, {
       method,
       target: method === "GET" ? `${path}?${new URLSearchParams(fields as Record<string, string>)}` : path,
@@ -80,14 +83,15 @@ export class HttpTry extends Try {
       const body = await this.#read(response);
       this.#longWait?.noteResult();
       contact.noteResponse();
+      this.#noteResult();
       noteSuccess(response.headers["sema-client-id"]);
       return body;
     } catch (error) {
       const fromNode = !(error instanceof Failure) || error.fromNode;
       if (fromNode) this.#longWait?.noteResult();
+      if (error instanceof NotHeldError) this.#noteResult();
       contact.noteError(this.node, error, this.began);
-      // After an invalid response, the connection may be out of step with its requests.
-      if (error instanceof Failure && error.fault === "node") exchange.discard();
+      if (error instanceof Failure) this.#noteFailure(error);
       throw error;
     } finally {
       this.#longWait?.close();
@@ -103,6 +107,18 @@ export class HttpTry extends Try {
     }
     const text = await this.#exchange.read(response);
     return interpret(response.statusCode ?? 0, response.headers["retry-after"], text, this.#call);
+  }
+
+  #noteResult(): void {
+    const reachedLeader = this.#call.method === "POST"; // a node can serve some reads alone
+    if (reachedLeader) this.#streams.endIfOvertaken(this.node, this.began);
+  }
+
+  #noteFailure({ fault }: Failure): void {
+    // After an invalid response, the connection may be out of step with its requests.
+    if (fault === "node") this.#exchange.discard();
+    // Every election ends all long waits, which must not cost them their connections.
+    if (fault === "request" && !this.#longWait) this.#exchange.noteNoLeader();
   }
 
   #noteHead({ statusCode = 0, headers }: IncomingMessage): void {

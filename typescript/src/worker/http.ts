@@ -49,7 +49,7 @@ export class Transport {
     const started = node.endpoint.tls
       ? https.request({ ...options, ...this.#tlsOptions(node), agent })
       : http.request({ ...options, agent });
-    return new Exchange(started, request.body, (rejected) => node.pool.put(agent, rejected));
+    return new Exchange(started, request.body, (health) => node.pool.put(agent, health));
   }
 
   /** Returns the headers that every request has. */

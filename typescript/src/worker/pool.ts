@@ -3,10 +3,10 @@ import { monotonic } from "../clock.js";
 import { REDIAL_INTERVAL } from "./timeouts.js";
 
 const MAX_IDLE = 128;
-/** How many rejected connections can be replaced at once. */
+/** How many connections can be replaced at once. */
 const REDIAL_BURST = 4;
 
-/** A token bucket for the connections that replace rejected ones. */
+/** A token bucket for the connections that replace rejected or leaderless ones. */
 class RedialBudget {
   #fullAt = Number.NEGATIVE_INFINITY;
 
@@ -19,10 +19,12 @@ class RedialBudget {
   }
 }
 
+/** What the last response on a connection has shown. "rejected" refers to the caller's credentials or permissions. */
+export type Health = "has leader" | "no leader" | "rejected" | "unknown";
+
 interface Idle {
   agent: http.Agent;
-  /** The last response has rejected the caller's credentials or permissions. */
-  rejected: boolean;
+  health: Health;
 }
 
 /**
@@ -30,16 +32,23 @@ interface Idle {
  * connections.
  */
 export class Pool {
-  /** The rejected ones are first, and the next to be used is last. Some may have been closed. */
+  /** The rejected and leaderless ones are first, and the next to be used is last. Some may have been closed. */
   readonly #idle: Idle[] = [];
+  /**
+   * One connection has led to a node without a leader, and so may all others. They stay in use until the address has
+   * led to a leader again, because new ones would not help during an election or without a majority.
+   */
+  #suspected = false;
   readonly #redials = new RedialBudget();
   /** Separate, because a release has too few tries to wait for a refill. */
   readonly #releaseRedials = new RedialBudget();
+  readonly #leaderSearches = new RedialBudget();
+  /** Limits the replacements of the whole pool, because an overloaded node alternates between failure and success. */
+  readonly #replacements = new RedialBudget();
 
   /** Returns an idle connection, or undefined if the caller must open one. */
   take(isRelease = false): http.Agent | undefined {
-    const budget = isRelease ? this.#releaseRedials : this.#redials;
-    if (this.#idle[0]?.rejected && budget.take()) {
+    if (this.#takeRedial(isRelease)) {
       this.#idle.shift()?.agent.destroy(); // a load balancer may forward a new one to another node
       return undefined;
     }
@@ -48,15 +57,29 @@ export class Pool {
     return next?.agent;
   }
 
-  put(agent: http.Agent, rejected: boolean): void {
+  put(agent: http.Agent, health: Health): void {
     if (!isOpen(agent)) return;
-    if (rejected) this.#idle.unshift({ agent, rejected });
-    else this.#idle.push({ agent, rejected });
+    if (health === "no leader") this.#suspected = true;
+    const hasRecovered = this.#suspected && health === "has leader";
+    if (hasRecovered && this.#replacements.take()) this.clear();
+
+    const isLastResort = health === "rejected" || health === "no leader";
+    if (isLastResort) this.#idle.unshift({ agent, health });
+    else this.#idle.push({ agent, health });
     if (this.#idle.length > MAX_IDLE) this.#idle.shift()?.agent.destroy();
   }
 
   clear(): void {
     for (const { agent } of this.#idle.splice(0)) agent.destroy();
+    this.#suspected = false;
+  }
+
+  /** Reports whether the first connection is to be replaced, and if so charges a budget. */
+  #takeRedial(isRelease: boolean): boolean {
+    const health = this.#idle[0]?.health;
+    if (health === "no leader") return this.#leaderSearches.take();
+    const budget = isRelease ? this.#releaseRedials : this.#redials;
+    return health === "rejected" && budget.take();
   }
 }
 

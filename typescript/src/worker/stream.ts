@@ -49,8 +49,8 @@ export class Stream {
   readonly opened = monotonic();
   /** Nothing has arrived since the stream was opened, or since a late call was sent. */
   silent = false;
-  /** When the last ping was sent. */
-  pinged = 0;
+  /** When a call was first late or failed since the last result. A node without a leader still responds to pings. */
+  stalledAt: number | undefined;
   readonly #session: http2.ClientHttp2Session;
   readonly #stream: http2.ClientHttp2Stream;
   readonly #socket: Socket;
@@ -59,6 +59,7 @@ export class Stream {
   readonly #out = new Writer(MAX_SENT + MAX_CALL_SIZE);
   #received: Buffer | undefined;
   #lastReceived = 0;
+  #lastResult = Number.NEGATIVE_INFINITY;
   #ended = false;
   /** Ends a stream that stays silent or idle. */
   #timer: NodeJS.Timeout | undefined;
@@ -97,11 +98,21 @@ export class Stream {
   suspect(since: number): void {
     if (this.silent || this.#ended || this.#lastReceived > since) return;
     this.silent = true;
-    this.pinged = monotonic();
     this.#endAfter(MAX_TRY_TIME, true);
     // The ping is an empty call. A node rejects it at once, and does not count it as an error.
     const call = this.#beginCall(++lastId);
     this.#out.end(call);
+  }
+
+  /** Records that a call has no result. The stream is stalled unless another call has had one since it was sent. */
+  noteMissingResult(sent: number): void {
+    if (this.#lastResult <= sent) this.stalledAt ??= monotonic();
+  }
+
+  /** Records a response that only a leader can have produced. */
+  noteResult(): void {
+    this.#lastResult = this.#lastReceived;
+    this.stalledAt = undefined;
   }
 
   get ready(): boolean {

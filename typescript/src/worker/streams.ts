@@ -84,6 +84,17 @@ export class Streams {
     };
   }
 
+  /**
+   * Ends a stalled stream, given the start of an HTTP request to the same address that has since reached the leader.
+   * The address is then probably a load balancer, which sends the next stream to a working node. While the cluster has
+   * no leader, no request overtakes a stream, so none is replaced.
+   */
+  endIfOvertaken(node: Node, requestBegan: number): void {
+    const stream = this.#streams.get(node);
+    if (stream?.stalledAt === undefined) return;
+    if (stream.stalledAt <= requestBegan) stream.end(true);
+  }
+
   /** Returns the node with this address if it is one of the endpoints and its stream responds. */
   findLeader(address: string): Node | undefined {
     const node = this.#nodes.all().find((node) => node.hasAddress(address));
@@ -105,14 +116,14 @@ export class Streams {
     return stream;
   }
 
-  /** Ends a stream whose ping takes much longer than a renewal over HTTP. A load balancer sends the next elsewhere. */
+  /** Ends a stream that takes much longer to open than a renewal over HTTP suggests. */
   #endIfHung(node: Node, renewalBegan: number, switchTime: number): void {
     const stream = this.#streams.get(node);
-    if (!stream?.silent) return;
+    if (!stream || stream.established) return;
     const now = monotonic();
     const roundTrip = now - renewalBegan;
-    const needed = stream.established ? roundTrip : ROUND_TRIPS_TO_OPEN * roundTrip;
-    if (now - stream.pinged > needed + switchTime) stream.end(true);
+    const needed = ROUND_TRIPS_TO_OPEN * roundTrip;
+    if (now - stream.opened > needed + switchTime) stream.end(true);
   }
 
   #anyReadyStream(): Stream | undefined {

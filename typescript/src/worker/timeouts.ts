@@ -95,7 +95,7 @@ export const STALL_WARNING_INTERVAL = 60_000;
 export const MAX_WATCH_SILENCE = WATCH_KEEPALIVE_INTERVAL + 5000;
 /** Nodes close a connection after it has been idle for two minutes, and many proxies after one. */
 export const IDLE_TIME = 50_000;
-/** After a first burst, one rejected connection to an address is replaced in this time. */
+/** After a first burst, one rejected or leaderless connection to an address is replaced in this time. */
 export const REDIAL_INTERVAL = 5000;
 /** The pause after a stream has failed, if that was probably no accident: an HTTP/1.1 proxy rejects every stream. */
 export const STREAM_REJECTION_PAUSE = 5000;
