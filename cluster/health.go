@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/semanode/sema/cluster/internal/capacity"
+	"github.com/semanode/sema/internal/telemetry/asynclog"
 )
 
 // maxSilentTimeouts is the number of election timeouts without contact from the leader after which a
@@ -34,19 +35,32 @@ type check struct {
 // committed at that time. Unready does not block.
 func (n *Node) Unready() []string { return failures(n.readiness()) }
 
-// WaitReady blocks until the node is ready; see [Node.Unready]. If ctx times out, the error wraps its
-// cause and includes the last known reason.
+// WaitReady blocks until the node is ready; see [Node.Unready]. If ctx is done first, it returns
+// [context.Cause] of ctx, unwrapped. After a timeout, it also logs the last known reason as a warning.
 func (n *Node) WaitReady(ctx context.Context) error {
 	for reasons := n.Unready(); len(reasons) > 0; reasons = n.Unready() {
 		select {
 		case <-time.After(readyPollPeriod):
 		case <-ctx.Done():
-			return n.waitError(ctx, reasons...)
+			if ctx.Err() == context.DeadlineExceeded {
+				n.warnNotReady(reasons)
+			}
+			return context.Cause(ctx)
 		case <-n.done:
 			return n.closedError()
 		}
 	}
 	return nil
+}
+
+// warnNotReady logs why WaitReady has timed out.
+func (n *Node) warnNotReady(reasons []string) {
+	reason := strings.Join(reasons, "; ")
+	if failure := n.joinFailure.Load(); failure != nil { // all other reasons follow from it
+		reason = "not a member yet: " + *failure
+	}
+	n.log.Warn("timed out waiting for the node to become ready", "because", reason)
+	asynclog.Flush(readyLogTimeout, n.log) // the program may exit without closing the node
 }
 
 func (n *Node) readiness() []check {
@@ -236,6 +250,8 @@ const (
 	maxBehind = 1000
 	// commitProgressPeriod is the longest interval at which followers poll the leader for its commit index.
 	commitProgressPeriod = time.Second
+	// readyLogTimeout is how long a blocked logger can delay WaitReady beyond its deadline.
+	readyLogTimeout = 50 * time.Millisecond
 	// readyPollPeriod is the polling interval of WaitReady.
 	readyPollPeriod = 10 * time.Millisecond
 )

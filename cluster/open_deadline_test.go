@@ -43,23 +43,43 @@ func expectTimeout(t *testing.T, reason string, wait func(context.Context) error
 	}
 }
 
-func TestWaitReadyTimeoutIncludesLastReason(t *testing.T) {
+const notReadyWarning = "[WARN]  n1: timed out waiting for the node to become ready"
+
+// expectNotReady checks that WaitReady returns the context's own error, and has logged reason by then.
+func expectNotReady(t *testing.T, h *harness, reason string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	earlier := len(h.logs.String())
+	if err := h.nodes["n1"].WaitReady(ctx); err != context.DeadlineExceeded {
+		t.Errorf("got %v, want context.DeadlineExceeded itself", err)
+	}
+	_, rest, _ := strings.Cut(h.logs.String()[earlier:], notReadyWarning)
+	if fields, _, _ := strings.Cut(rest, "\n"); !strings.Contains(fields, reason) {
+		t.Errorf("the warning has the fields %q, want the reason %q", fields, reason)
+	}
+}
+
+func TestWaitReadyReturnsContextErrorAndLogsReason(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHarness(t, 2, nil)
 		n1 := h.start("n1")
-		expectTimeout(t, "is unreachable", n1.WaitReady)
 		canceled, cancel := context.WithCancel(t.Context())
 		cancel()
 		if err := n1.WaitReady(canceled); err != context.Canceled {
 			t.Errorf("got %v, want context.Canceled itself", err)
 		}
+		if strings.Contains(h.logs.String(), notReadyWarning) {
+			t.Error("a cancellation was logged as a timeout")
+		}
+		expectNotReady(t, h, "is unreachable")
 
 		h.start("n2")
 		testutil.Must(t, n1.WaitReady(t.Context()))
 		h.kill("n2")
 		testutil.Until(t, "n1 is not ready", func() bool { return len(n1.Unready()) > 0 })
-		expectTimeout(t, "no leader", n1.WaitReady)
+		expectNotReady(t, h, "no leader")
 	})
 }
 

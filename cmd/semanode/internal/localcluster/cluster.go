@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 
@@ -120,7 +121,10 @@ func (l *Cluster) Restart(ctx context.Context, stopped *cluster.Node) error {
 		return fmt.Errorf("node %s: %w", stopped.ID(), err)
 	}
 	l.Nodes[i] = node
-	return node.WaitReady(ctx)
+	if err := node.WaitReady(ctx); err != nil { // the node may have no logger for the reason
+		return fmt.Errorf("node %s is not ready (%s): %w", node.ID(), strings.Join(node.Unready(), "; "), err)
+	}
+	return nil
 }
 
 func withPort(host, addr string) string {
