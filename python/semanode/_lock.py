@@ -519,7 +519,7 @@ class Lock:
         entry = self._entry()
         entry = entry.origin or entry
         scope = Scope.current()
-        if entry.caller == scope.caller:
+        if entry.caller == Caller.current():
             return entry
         is_protected_block = entry.frame and not blocks
         if is_protected_block or scope in self._outsiders:

@@ -6,6 +6,7 @@ import asyncio
 import logging
 import sys
 import threading
+import weakref
 from collections.abc import Callable, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -65,17 +66,27 @@ def _current_greenlet() -> object:
     return None if greenlet.parent is None else greenlet
 
 
+def _weak_task(caller: Caller) -> weakref.ref[asyncio.Task[Any]] | None:
+    return weakref.ref(caller.task) if caller.task else None
+
+
 class Scope:
     """Represents one caller in one context. Each `asyncio.to_thread` call has its own, whichever thread runs it."""
 
     def __init__(self, caller: Caller) -> None:
-        self.caller = caller
+        self._runner = caller.runner
+        # Other tasks inherit the scope. A strong reference would keep this task's context alive, with its entries,
+        # their tasks, and the scopes that those have inherited.
+        self._task = _weak_task(caller)
+
+    def _belongs_to(self, caller: Caller) -> bool:
+        return self._runner == caller.runner and self._task == _weak_task(caller)
 
     @staticmethod
     def current() -> Scope:
         caller = Caller.current()
         scope = _scope.get()
-        if scope is None or scope.caller != caller:
+        if scope is None or not scope._belongs_to(caller):
             scope = Scope(caller)
             _scope.set(scope)
         return scope

@@ -18,11 +18,38 @@ from semanode._runtime._promise import Promise
 
 T = TypeVar("T")
 
-_current: contextvars.ContextVar[Work[Any] | None] = contextvars.ContextVar("semanode work", default=None)
+
+class WorkState:
+    """Whether the thread of a `Work` must stop.
+
+    Copies of the thread's context outlive the call, so this must not refer to the task, whose context may have the
+    state of an earlier call. A job that schedules its next run from the thread would keep all of its runs in memory.
+    """
+
+    def __init__(self, leases: Sequence[Lease]) -> None:
+        self.leases = leases
+        self.cancelled = False
+        self.stopped: Promise[None] = Promise()
+        """Resolves when the task is cancelled or a lock is lost."""
+
+    @property
+    def must_stop(self) -> bool:
+        return self.cancelled or any(lease.lost for lease in self.leases)
+
+    def check(self) -> None:
+        """Raise if the work must stop."""
+        for lease in self.leases:
+            if lease.lost:
+                raise lease.loss()
+        if self.cancelled:
+            raise asyncio.CancelledError("the task that waits for this thread was cancelled")
 
 
-def work_under(lease: Lease) -> Work[Any] | None:
-    """Return the work that the calling thread does, if it keeps this lease."""
+_current: contextvars.ContextVar[WorkState | None] = contextvars.ContextVar("semanode work", default=None)
+
+
+def work_under(lease: Lease) -> WorkState | None:
+    """Return the state of the work that the calling thread does, if it keeps this lease."""
     work = _current.get()
     if work is None or lease not in work.leases or in_inherited_context():
         return None
@@ -43,27 +70,12 @@ class Work(Generic[T]):
     """
 
     def __init__(self, entries: Sequence[Entry], function: Callable[[], T]) -> None:
-        self.leases = [entry.lease for entry in entries]
-        self.stopped: Promise[None] = Promise()
-        """Resolves when the task is cancelled or a lock is lost."""
+        self._state = WorkState([entry.lease for entry in entries])
         self._entries = entries
         self._function = function
         self._result: Promise[T] = Promise()
         self._claim = _native.allocate_lock()
         """Taken by the thread, or by a task that has raised instead of waiting for it."""
-        self._cancelled = False
-
-    @property
-    def must_stop(self) -> bool:
-        return self._cancelled or any(lease.lost for lease in self.leases)
-
-    def check(self) -> None:
-        """Raise if the work must stop."""
-        for lease in self.leases:
-            if lease.lost:
-                raise lease.loss()
-        if self._cancelled:
-            raise asyncio.CancelledError("the task that waits for this thread was cancelled")
 
     async def run(self) -> T:
         """Run the function in the loop's default executor. A cancellation is raised only after it has returned."""
@@ -75,7 +87,7 @@ class Work(Generic[T]):
                     await self._result
             except asyncio.CancelledError as error:
                 cancellation = error
-                self._cancelled = True
+                self._state.cancelled = True
                 self._stop()
                 if self._claim.acquire(False):
                     raise
@@ -83,7 +95,7 @@ class Work(Generic[T]):
             self._log_error()
             raise cancellation
         result = self._result.result()
-        self.check()  # the function may have returned early because of a loss
+        self._state.check()  # the function may have returned early because of a loss
         return result
 
     def _submit(self) -> None:
@@ -111,20 +123,20 @@ class Work(Generic[T]):
         except (LockLost, asyncio.CancelledError):
             pass
         except Exception as error:
-            _log.log(logging.ERROR, "cancelled work under %r failed", self.leases[-1].request.name, error=error)
+            _log.log(logging.ERROR, "cancelled work under %r failed", self._state.leases[-1].request.name, error=error)
 
     def _stop(self) -> None:
-        self.stopped.resolve(None)
+        self._state.stopped.resolve(None)
 
     def _run_in_thread(self) -> None:
         if not self._claim.acquire(False):
             return
-        _current.set(self)
+        _current.set(self._state)
         try:
             with ExitStack() as stack:
                 for entry in self._entries:
                     stack.enter_context(self._keep(entry))
-                self.check()
+                self._state.check()
                 result = self._function()
         except BaseException as error:
             self._result.reject(error)
