@@ -71,6 +71,9 @@ func TestPythonMultiLocks(t *testing.T) {
 				if p.client.java {
 					command(t, python, pythonArgs("tokens.py", p.client.pythonPath(t), addr)...)
 				}
+				if p.client.clockTokens {
+					command(t, python, pythonArgs("mark_done.py", p.client.pythonPath(t), addr)...)
+				}
 			})
 		}
 	})

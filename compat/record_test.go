@@ -47,6 +47,7 @@ func TestRecord(t *testing.T) {
 
 	first := newOldNode(t, r, "n1")
 	joined := newOldNode(t, r, "n2")
+	first.clockTokens = r.clockTokens // the other node and the backup get the setting from the log
 	first.serve("--peers", "n1="+first.raft)
 	joined.serve("--join", first.raft, "--log-store", "boltdb", "--access-file", "testdata/access.yaml")
 	testutil.Until(t, "n2 is a voter", func() bool {
@@ -162,6 +163,7 @@ type oldNode struct {
 	t                   *testing.T
 	release             release
 	id, dir, raft, grpc string
+	clockTokens         bool
 	process             *testutil.Process
 }
 
@@ -173,6 +175,9 @@ func (n *oldNode) serve(more ...string) {
 	n.t.Helper()
 	if n.release.java {
 		more = append(more, "--namespace", recordedNamespace)
+	}
+	if n.clockTokens {
+		more = append(more, "--clock-tokens")
 	}
 	n.process = start(n.t, n.release.program(n.t), append([]string{"serve", "--id", n.id, "--data-dir", n.dir, "--raft-addr", n.raft, "--grpc-addr", n.grpc}, more...)...)
 }

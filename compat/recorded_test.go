@@ -22,7 +22,7 @@ import (
 // recorded lists the data directories that a killed node of each release left behind. Each belongs to
 // a single-node cluster after the calls of [callers.fill] and, if the release supports them, those of
 // [callers.fillSharing] and [callers.fillMulti]. NAME.tar.gz is the directory, and NAME.json lists the locks
-// and queues that the old node reported.
+// and queues that the old node reported. The joined and the restored cluster use clock tokens if the release has them.
 var recorded = []struct {
 	name, node string
 	identities bool // an access file was in use, so the log has entries of feature level 2

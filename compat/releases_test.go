@@ -18,6 +18,7 @@ type release struct {
 	pools        bool // has pools, the scheduler APIs, and failed waits, minimum hold times and restores in the history
 	batches      bool // has HTTP batches and stale gets, pools in Python, and schedule locks in Celery beat
 	java         bool // has the Java library, fencing calls in Python and TypeScript, "ttl" in HTTP, and namespaces
+	clockTokens  bool // has clock tokens, Simulate, and calls that mark work as done
 }
 
 var releases = []release{
@@ -27,12 +28,13 @@ var releases = []release{
 	{commit: "94fc6ebe", testdata: "testdata/94fc6ebe", sharing: true, watch: true, statusSocket: true, http: true, multi: true, pools: true},
 	{commit: "2e654401", testdata: "testdata/2e654401", sharing: true, watch: true, statusSocket: true, http: true, multi: true, pools: true, batches: true},
 	{commit: "c558840e", testdata: "testdata/c558840e", sharing: true, watch: true, statusSocket: true, http: true, multi: true, pools: true, batches: true, java: true},
+	{commit: "f92f6406", testdata: "testdata/f92f6406", sharing: true, watch: true, statusSocket: true, http: true, multi: true, pools: true, batches: true, java: true, clockTokens: true},
 }
 
 var latest = releases[len(releases)-1]
 
 // current is the version of this checkout.
-var current = release{commit: "current", sharing: true, watch: true, statusSocket: true, http: true, multi: true, pools: true, batches: true, java: true}
+var current = release{commit: "current", sharing: true, watch: true, statusSocket: true, http: true, multi: true, pools: true, batches: true, java: true, clockTokens: true}
 
 // program returns the path of the release's binary.
 func (r release) program(t *testing.T) string {

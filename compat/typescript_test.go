@@ -42,4 +42,7 @@ func runTypeScript(t *testing.T, client release, addr string, testNode release) 
 	if client.java {
 		command(t, "node", prepared(t, client.commit, "typescript/compat/c558840e/program.js"), addr)
 	}
+	if client.clockTokens {
+		command(t, "node", prepared(t, client.commit, "typescript/compat/f92f6406/program.js"), addr, currentProgram(t))
+	}
 }

@@ -20,6 +20,7 @@ from typing import Any, TypedDict
 
 PROTOCOL_METHODS = ("__call__", "__enter__", "__exit__", "__aenter__", "__aexit__")
 PRIVATE_CONSTRUCTORS = ("semanode.Lock",)  # Client.lock creates these.
+NEEDS_FRAMEWORK = ("semanode.django",)  # The check runs without installed packages.
 
 
 class Parameter(TypedDict):
@@ -40,8 +41,9 @@ def public_modules(name: str = "semanode") -> Iterator[ModuleType]:
     module = importlib.import_module(name)
     yield module
     for child in pkgutil.iter_modules(getattr(module, "__path__", [])):
-        if not child.name.startswith("_"):
-            yield from public_modules(f"{name}.{child.name}")
+        path = f"{name}.{child.name}"
+        if not child.name.startswith("_") and path not in NEEDS_FRAMEWORK:
+            yield from public_modules(path)
 
 
 def exported_names(module: ModuleType) -> list[str]:
