@@ -24,6 +24,8 @@ import java.security.cert.X509Certificate;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Objects;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Executor;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLParameters;
@@ -55,6 +57,7 @@ final class Dialer {
     private final Settings settings;
     private final Loop loop;
     private final Executor blockingTasks;
+    private final Set<ManagedChannel> channels = ConcurrentHashMap.newKeySet();
 
     Dialer(Settings settings, Loop loop, Executor blockingTasks) {
         this.settings = settings;
@@ -87,7 +90,18 @@ final class Dialer {
                     .usePlaintext();
         }
         String resolved = new Endpoint(NetUtil.toAddressString(ip), endpoint.port(), false).address();
-        return new Link(channel.build(), resolved, credentials);
+        return new Link(register(channel.build()), resolved, credentials);
+    }
+
+    /** Shuts down the channels of a failed loop. Until then, gRPC keeps them and their whole session in memory. */
+    void closeChannels() {
+        channels.forEach(ManagedChannel::shutdownNow);
+    }
+
+    private ManagedChannel register(ManagedChannel channel) {
+        channels.removeIf(ManagedChannel::isTerminated);
+        channels.add(channel);
+        return channel;
     }
 
     /** Returns an address without its host name, which gRPC would reject if it has an underscore. */

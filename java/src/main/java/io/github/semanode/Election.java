@@ -10,8 +10,9 @@ import org.jspecify.annotations.Nullable;
  * One candidate's part in a leader election; see {@link NamedLock#campaign}. Leadership is the lease of a lock and has
  * no state of its own, so a leader is notified before the next one is elected.
  *
- * <p>The campaign continues through outages and exceptions of its task, which are logged. It ends when it or its client
- * is closed, or at an error that no retry can fix, such as a missing permission.
+ * <p>The campaign continues through outages, failures of the client's I/O thread and exceptions of its task, which are
+ * logged. Its terms run on one thread, so they never overlap. It ends permanently when it or its client is closed, at an
+ * {@link Error} on that thread, or at a failure that no retry can fix, such as a missing permission.
  */
 public final class Election implements AutoCloseable {
     /** The least time between two requests, in case the task returns or the request fails at once. */
@@ -133,7 +134,7 @@ public final class Election implements AutoCloseable {
             throw e;
         } catch (SemaException e) {
             boolean credentialsNeverWorked = e instanceof UnauthenticatedException && !wasElected;
-            if (credentialsNeverWorked || sema.session().watchdog().hasFailed()) {
+            if (credentialsNeverWorked) {
                 throw e;
             }
             Log.warn(describe("retrying: " + e.getMessage()));

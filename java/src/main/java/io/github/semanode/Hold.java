@@ -129,6 +129,11 @@ public final class Hold implements AutoCloseable {
         return "Hold[" + name() + ", token " + token() + "]";
     }
 
+    /** Returns the session that acquired the lock, even if the client has replaced it. */
+    Session session() {
+        return session;
+    }
+
     LockOptions options() {
         return options;
     }

@@ -35,16 +35,16 @@ final class JobLock {
     /** The minimum of the latest extension. The cluster enforces the original one. */
     private long atLeastUntil;
 
-    private JobLock(Loop loop, Hold hold, String name) {
-        this.loop = loop;
+    private JobLock(Hold hold, String name) {
+        this.loop = hold.session().loop();
         this.hold = hold;
         this.name = name;
         this.alarm = new Alarm(loop);
     }
 
     /** Takes over a hold that the current thread has just acquired. */
-    static SimpleLock start(Loop loop, Hold hold, LockConfiguration job) {
-        JobLock lock = new JobLock(loop, hold, job.getName());
+    static SimpleLock start(Hold hold, LockConfiguration job) {
+        JobLock lock = new JobLock(hold, job.getName());
         synchronized (RUNNING) {
             RUNNING.add(lock);
         }

@@ -37,7 +37,7 @@ final class Lookup implements Watchdog.Dependent {
     /** Runs the lookup, and waits for its result on the caller's thread. */
     LockState run() throws InterruptedException {
         if (!session.loop().submit(this::begin)) {
-            throw session.watchdog().hasFailed() ? session.watchdog().rejection(name) : closed();
+            throw session.watchdog().isClosing() ? closed() : session.watchdog().rejection(name);
         }
         try {
             session.watchdog().add(this);

@@ -22,7 +22,7 @@ import org.jspecify.annotations.Nullable;
  * threads.
  *
  * <p>An Error can strike between any two steps of a task, and leave a lease without its timer. The loop then runs no
- * further task, and the {@link Watchdog} fails the client.
+ * further task, and the {@link Watchdog} fails the session.
  */
 final class Loop implements Executor {
     /** A task that runs at a time of the {@link Clock}. */
@@ -77,12 +77,23 @@ final class Loop implements Executor {
         this.eventLoop = new SingleThreadIoEventLoop(null, factory, NioIoHandler.newFactory()) {
             @Override
             protected void run() {
+                while (!tryRun()) {
+                    watchdog.pauseForMemory();
+                }
+                ioHandler().prepareToDestroy(); // Netty leaves the sockets open if the shutdown begins during a task
+            }
+
+            /** Returns false if the heap is full. The thread must stay, because closing the sockets needs memory. */
+            private boolean tryRun() {
                 try {
                     super.run();
+                } catch (OutOfMemoryError e) {
+                    watchdog.fail(e);
+                    return false;
                 } catch (RuntimeException | Error e) {
                     watchdog.fail(e);
                 }
-                ioHandler().prepareToDestroy(); // Netty leaves the sockets open if the shutdown begins during a task
+                return true;
             }
         };
     }
@@ -95,7 +106,7 @@ final class Loop implements Executor {
         return clock.now();
     }
 
-    /** Queues a task of a caller, which will run unless the client fails. It returns false if the loop has stopped. */
+    /** Queues a task of a caller, which will run unless the loop fails. It returns false if the loop has stopped. */
     boolean submit(Runnable task) {
         if (!started) {
             start();
@@ -165,7 +176,7 @@ final class Loop implements Executor {
         eventLoop.shutdownGracefully(0, SECOND, NANOSECONDS);
     }
 
-    /** Fails the client after an Error in a callback of gRPC, which would only close the stream. */
+    /** Fails the session after an Error in a callback of gRPC, which would only close the stream. */
     void fail(Error error) {
         watchdog.fail(error);
     }

@@ -16,15 +16,18 @@ import javax.net.ssl.SSLContext;
  *     store.write(hold.token());
  * }
  * }</pre>
+ *
+ * <p>If the client's I/O thread fails, such as after an {@link OutOfMemoryError}, its locks are lost and its pending
+ * calls throw. The next call starts a new thread.
  */
 public final class Sema implements AutoCloseable {
-    private final Session session;
+    private final Sessions sessions;
     private final String owner;
     private final ThreadHolds threadHolds = new ThreadHolds();
     private final Set<Election> elections = ConcurrentHashMap.newKeySet();
 
-    private Sema(Session session, String owner) {
-        this.session = session;
+    private Sema(Sessions sessions, String owner) {
+        this.sessions = sessions;
         this.owner = owner;
     }
 
@@ -45,7 +48,7 @@ public final class Sema implements AutoCloseable {
      * @throws UnavailableException if no node completes the request within 10 s
      */
     public LockState get(String name) throws InterruptedException {
-        return new Lookup(session, Text.checkName(name)).run();
+        return new Lookup(session(), Text.checkName(name)).run();
     }
 
     /**
@@ -59,7 +62,7 @@ public final class Sema implements AutoCloseable {
     @Override
     public void close() {
         elections.forEach(Election::stop);
-        session.close();
+        Session session = sessions.close();
         boolean wouldWaitForItself =
                 threadHolds.isInsideBlock() || session.threads().includesCurrentThread();
         if (wouldWaitForItself) {
@@ -72,8 +75,9 @@ public final class Sema implements AutoCloseable {
         }
     }
 
+    /** Returns the session for a new call. An existing hold must use {@link Hold#session} instead. */
     Session session() {
-        return session;
+        return sessions.current();
     }
 
     LockOptions defaultOptions(List<Claim> claims) {
@@ -161,7 +165,7 @@ public final class Sema implements AutoCloseable {
         public Sema build() {
             Settings settings = Settings.of(given);
             try {
-                return new Sema(new Session(settings, new Clock(clock)), settings.owner());
+                return new Sema(new Sessions(settings, clock), settings.owner());
             } catch (LinkageError e) {
                 String message = "the class path has an incompatible version of gRPC or protobuf:"
                         + " use the artifact io.github.semanode:semanode-shaded instead";

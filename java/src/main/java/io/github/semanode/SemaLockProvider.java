@@ -86,7 +86,7 @@ public final class SemaLockProvider implements ExtensibleLockProvider {
     @Override
     public Optional<SimpleLock> lock(LockConfiguration job) {
         NamedLock lock = namedLock(job.getName(), job.getLockAtMostFor()).atLeast(minimumHoldTime(job));
-        return tryAcquire(lock).map(hold -> JobLock.start(sema.session().loop(), hold, job));
+        return tryAcquire(lock).map(hold -> JobLock.start(hold, job));
     }
 
     private NamedLock namedLock(String name, Duration lockAtMostFor) {

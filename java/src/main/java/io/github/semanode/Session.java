@@ -8,7 +8,7 @@ import java.util.Set;
 import java.util.concurrent.CountDownLatch;
 import org.jspecify.annotations.Nullable;
 
-/** Everything that one client has in progress, and the order in which that ends when the client closes. */
+/** Everything that one loop has in progress, and the order in which that ends when the client closes. */
 final class Session implements Watchdog.Dependent {
     private enum State {
         OPEN,
@@ -24,8 +24,8 @@ final class Session implements Watchdog.Dependent {
     private static final long LEAK_WARNING_INTERVAL = 60 * Timeouts.SECOND;
 
     private final Clock clock;
-    private final Threads threads = new Threads();
-    private final Watchdog watchdog = new Watchdog(threads);
+    private final Threads threads;
+    private final Watchdog watchdog;
     private final Loop loop;
     private final Cluster cluster;
     private final Attempts attempts;
@@ -42,9 +42,11 @@ final class Session implements Watchdog.Dependent {
     private State state = State.OPEN;
     private long nextLeakWarning;
 
-    Session(Settings settings, Clock clock) {
+    Session(Settings settings, Clock clock, Threads threads) {
         CallStream.loadClasses();
         this.clock = clock;
+        this.threads = threads;
+        this.watchdog = new Watchdog(threads);
         this.loop = new Loop(clock, threads, watchdog);
         this.cluster = new Cluster(settings, clock, loop, threads);
         this.attempts = new Attempts(clock);
@@ -131,6 +133,7 @@ final class Session implements Watchdog.Dependent {
 
     /** Starts to close the client. It may be called on any thread, and more than once. */
     void close() {
+        watchdog.markClosing();
         loop.submit(this::beginClosing);
     }
 
@@ -147,7 +150,8 @@ final class Session implements Watchdog.Dependent {
 
     @Override
     public void clientFailed() {
-        loop.exit(); // the leader removes the waiters of a closed connection
+        cluster.dialer().closeChannels(); // the leader removes the waiters of a closed connection
+        loop.exit();
     }
 
     private void beginClosing() {

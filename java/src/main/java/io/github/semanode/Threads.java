@@ -17,7 +17,7 @@ import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * The threads of one client, which are daemon platform threads. The program shares none of the pools, and its code runs
+ * The threads of one session, which are daemon platform threads. The program shares none of the pools, and its code runs
  * only on the threads of {@link #callBack}, so it cannot delay a renewal.
  *
  * <p>The program can still exhaust the threads of the process. A holder must be notified of a loss even then, so after
@@ -28,7 +28,9 @@ final class Threads {
     private static final int START_RETRY_MILLISECONDS = 250;
 
     private final ThreadFactory factory;
-    private final Set<Thread> started = ConcurrentHashMap.newKeySet();
+    /** Includes the threads of the client's earlier sessions, because a campaign or a listener can outlast its own. */
+    private final Set<Thread> started;
+
     private final ThreadPoolExecutor connectors = pool("sema-connect", 0, Integer.MAX_VALUE, new SynchronousQueue<>());
     private final AtomicInteger connecting = new AtomicInteger();
     private final ThreadPoolExecutor callbacks = pool("sema-callback", 1, Integer.MAX_VALUE, new SynchronousQueue<>());
@@ -43,7 +45,17 @@ final class Threads {
     }
 
     Threads(ThreadFactory factory) {
+        this(factory, ConcurrentHashMap.newKeySet());
+    }
+
+    private Threads(ThreadFactory factory, Set<Thread> started) {
         this.factory = factory;
+        this.started = started;
+    }
+
+    /** Returns the threads for the client's next session. */
+    Threads successor() {
+        return new Threads(factory, started);
     }
 
     /** Starts the threads that run until {@link #stop}. */

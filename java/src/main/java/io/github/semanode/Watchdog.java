@@ -6,7 +6,7 @@ import java.util.function.BiConsumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Fails a client whose loop cannot continue, once and permanently. It is safe for concurrent use.
+ * Fails a session whose loop cannot continue, once and permanently. It is safe for concurrent use.
  *
  * <p>The usual cause is a full heap, which may stay full for longer than a lease. The watchdog therefore has a thread
  * in reserve, and stops all work under locks without allocating memory. Everything else waits until memory is free.
@@ -22,7 +22,7 @@ final class Watchdog {
     }
 
     private static final String FAILED =
-            "the client's I/O thread has failed: restart the process or create a new client";
+            "the client's I/O thread has failed: its locks are lost, and the next call starts a new thread";
 
     /** The bytes that must be free before the program is notified, because its callbacks run only once. */
     private static final int REPORT_MEMORY = 256 * 1024;
@@ -37,6 +37,7 @@ final class Watchdog {
     private final Map<Dependent, Boolean> dependents = new LinkedHashMap<>();
 
     private volatile @Nullable Throwable cause;
+    private volatile boolean closing;
 
     // Guarded by this.
     private boolean started;
@@ -60,7 +61,7 @@ final class Watchdog {
         notifyAll();
     }
 
-    /** Fails the client, unless it has failed or closed. It allocates no memory. */
+    /** Fails the session, unless it has failed or closed. It allocates no memory. */
     synchronized void fail(Throwable error) {
         if (cause == null && !stopped) {
             cause = error;
@@ -72,13 +73,27 @@ final class Watchdog {
         return cause != null;
     }
 
-    /** Returns the exception for a call that the loop cannot serve, because the client has failed or is closed. */
-    SemaException rejection(String lockName) {
-        Throwable known = cause;
-        return known == null ? new ClientClosedException(lockName) : new SemaException(FAILED, known);
+    /** Records that the program has closed the client, which a failed loop cannot do. */
+    void markClosing() {
+        closing = true;
     }
 
-    /** Watches a dependent until it is removed. If the client has failed, this notifies it at once. */
+    boolean isClosing() {
+        return closing;
+    }
+
+    /** Pauses before the retry of a step that ran out of memory. It allocates none. */
+    void pauseForMemory() {
+        pause(RETRY_MILLISECONDS);
+    }
+
+    /** Returns the exception for a call that the loop cannot serve, because the session has failed or is closed. */
+    SemaException rejection(String lockName) {
+        Throwable known = cause;
+        return known == null || closing ? new ClientClosedException(lockName) : new SemaException(FAILED, known);
+    }
+
+    /** Watches a dependent until it is removed. If the session has failed, this notifies it at once. */
     void add(Dependent dependent) {
         synchronized (this) {
             if (cause == null) {
@@ -107,9 +122,8 @@ final class Watchdog {
             return;
         }
         while (!tryReport(failure)) {
-            pause(RETRY_MILLISECONDS);
+            pauseForMemory();
         }
-        threads.stop();
     }
 
     /** Returns null if the client has closed instead. */
@@ -129,10 +143,18 @@ final class Watchdog {
             for (Dependent dependent : dependents.keySet()) {
                 dependent.clientFailed();
             }
-            Log.error(FAILED, failure);
+            logAndStopThreads(failure);
             return true;
         } catch (OutOfMemoryError e) {
             return false;
+        }
+    }
+
+    private void logAndStopThreads(Throwable failure) {
+        try {
+            Log.error(FAILED, failure);
+        } finally {
+            threads.stop();
         }
     }
 

@@ -11,7 +11,7 @@ import org.jspecify.annotations.NullMarked;
 //
 //   Callers      RunningBlock, ThreadHolds, AsyncCall and Handoff run on the program's threads.
 //   Locks        Acquisition, Renewer and Release are the steps in the life of a lock, and Lookup reads one.
-//                Session owns them.
+//                Session owns them, and Sessions replaces a session that has failed.
 //   Retries      Request is the retry policy of all calls. Cluster selects a connection for each try.
 //   Transport    Node, Connection, CallStream and UnaryGet carry tries to one node.
 //

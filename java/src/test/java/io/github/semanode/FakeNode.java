@@ -157,7 +157,7 @@ final class FakeNode implements AutoCloseable {
             .setFullMethodName("sema.v1.Sema/Exchange")
             .build();
 
-    /** Excludes the channels to an earlier user of this port, which a failed client never shuts down. */
+    /** Excludes the channels to an earlier user of this port. */
     private final long firstChannelId = InternalLogId.allocate("node", null).getId();
 
     private final Consumer<FakeCall> test;

@@ -29,9 +29,7 @@ class FullHeapTest {
                     System.out.println("block: lost");
                 }
                 notified.await();
-                lock.tryAcquire().ifPresent(Hold::close);
-            } catch (SemaException e) {
-                System.out.println("call: " + e.getMessage());
+                sema.lock(args[1] + "/next").run(hold -> System.out.println("next: held"));
             }
         }
 
@@ -59,7 +57,7 @@ class FullHeapTest {
     }
 
     @Test
-    void blockIsInterruptedWhileTheHeapIsFull(@TempDir Path dir) throws Exception {
+    void blockIsInterruptedWhileTheHeapIsFullAndTheClientRecovers(@TempDir Path dir) throws Exception {
         String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
         Path output = dir.resolve("output");
         Process program = new ProcessBuilder(
@@ -80,6 +78,6 @@ class FullHeapTest {
         } finally {
             program.destroyForcibly();
         }
-        assertThat(output).content().contains("block: lost", "call: the client's I/O thread has failed");
+        assertThat(output).content().contains("block: lost", "next: held");
     }
 }

@@ -34,10 +34,22 @@ class ThreadsTest extends RealNodeFixture {
 
         client.close();
         assertThat(threads()).allMatch(Thread::isDaemon);
-        // gRPC shares its own threads with the other clients of this JVM.
-        Await.until(
-                "the threads have exited",
-                () -> threads().stream().allMatch(thread -> thread.getName().startsWith("grpc-")));
+        awaitThreadsExited();
+    }
+
+    @Test
+    void failedSessionsLeaveNoThreads() {
+        FutureTask<Boolean> program = new FutureTask<>(() -> {
+            for (LoopFault fault : LoopFault.values()) {
+                assertThat(sema.get(name).holders()).isEmpty();
+                Background.resultOf(lock.callAsync(hold -> completedFuture(true), Runnable::run));
+                fault.injectAndAwait(sema);
+            }
+            return true;
+        });
+        new Thread(group, program).start();
+        Background.resultOf(program);
+        awaitThreadsExited();
     }
 
     @Test
@@ -52,6 +64,13 @@ class ThreadsTest extends RealNodeFixture {
         assertThat(info.getLockedMonitors()).isEmpty();
         hold.close();
         waiter.result();
+    }
+
+    private void awaitThreadsExited() {
+        // gRPC shares its own threads with the other clients of this JVM.
+        Await.until(
+                "the threads have exited",
+                () -> threads().stream().allMatch(thread -> thread.getName().startsWith("grpc-")));
     }
 
     private List<Thread> threads() {

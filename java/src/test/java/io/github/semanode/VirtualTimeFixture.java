@@ -174,16 +174,16 @@ abstract class VirtualTimeFixture {
 
     private void runLoop() {
         CountDownLatch turns = new CountDownLatch(TURNS);
-        sema.session().loop().submit(() -> runTurn(turns));
-        Await.until("the loop has run", () -> hasLoopStopped() || turns.await(20, MILLISECONDS));
+        Loop loop = sema.session().loop();
+        loop.submit(() -> runTurn(loop, turns));
+        Await.until("the loop has run", () -> loop.eventLoop().isShuttingDown() || turns.await(20, MILLISECONDS));
     }
 
-    private void runTurn(CountDownLatch turns) {
-        Loop loop = sema.session().loop();
+    private static void runTurn(Loop loop, CountDownLatch turns) {
         loop.runTimers();
         turns.countDown();
         if (turns.getCount() > 0) {
-            loop.execute(() -> runTurn(turns));
+            loop.execute(() -> runTurn(loop, turns));
         }
     }
 }

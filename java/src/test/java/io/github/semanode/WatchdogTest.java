@@ -16,22 +16,15 @@ import org.junit.jupiter.params.provider.EnumSource;
 class WatchdogTest extends VirtualTimeFixture {
     private static final String FAILED = "I/O thread has failed";
 
-    enum Fault {
-        SUBMITTED_TASK,
-        EXECUTED_TASK,
-        TIMER,
-        THREAD_EXIT,
-    }
-
     private final Loop loop = sema.session().loop();
 
     @ParameterizedTest
     @EnumSource
-    void failureReportsLocksAsLostButDoesNotReleaseThem(Fault fault) {
+    void failureReportsLocksAsLostButDoesNotReleaseThem(LoopFault fault) {
         Hold hold = hold(lock);
         CompletableFuture<LockLostException> loss = new CompletableFuture<>();
         hold.onLost(loss::complete);
-        inject(fault);
+        fault.inject(sema);
         assertThat(Background.resultOf(loss)).hasMessageContaining(FAILED);
         assertThatThrownBy(hold::check).isInstanceOf(LockLostException.class);
         assertThatThrownBy(hold::close).isInstanceOf(LockLostException.class);
@@ -42,7 +35,7 @@ class WatchdogTest extends VirtualTimeFixture {
     void failureInterruptsABlockAndLeavesNoInterruptBehind() {
         Background<Boolean> interrupted = Background.call(() -> {
             assertThatThrownBy(() -> lock.run(hold -> {
-                        inject(Fault.TIMER);
+                        LoopFault.TIMER.inject(sema);
                         Background.parkUntilInterrupted();
                     }))
                     .isInstanceOf(LockLostException.class);
@@ -53,14 +46,13 @@ class WatchdogTest extends VirtualTimeFixture {
     }
 
     @Test
-    void failureEndsWaitsAndLaterCalls() {
+    void failureEndsWaits() {
         Background<Hold> wait = Background.call(lock::acquire);
         CompletableFuture<Boolean> async = lock.callAsync(hold -> completedFuture(true), Runnable::run);
         next(WAIT, 2);
-        inject(Fault.TIMER);
+        LoopFault.TIMER.inject(sema);
         assertThat(wait.failure()).hasMessageContaining(FAILED).hasCauseInstanceOf(OutOfMemoryError.class);
         assertThat(Background.failureOf(async)).hasMessageContaining(FAILED);
-        assertThat(tryAcquire(lock).failure()).hasMessageContaining(FAILED);
         Background.run(sema::close).result();
     }
 
@@ -68,7 +60,7 @@ class WatchdogTest extends VirtualTimeFixture {
     void failureEndsAReleaseWithoutALoss() {
         Background<Boolean> release = Background.run(hold(lock)::close);
         next(RELEASE);
-        inject(Fault.TIMER);
+        LoopFault.TIMER.inject(sema);
         release.result();
     }
 
@@ -77,17 +69,8 @@ class WatchdogTest extends VirtualTimeFixture {
         int before = sema.session().watchdog().size();
         Background<LockState> get = Background.call(() -> sema.get("report"));
         Await.until("the get is pending", () -> sema.session().watchdog().size() > before);
-        inject(Fault.TIMER);
+        LoopFault.TIMER.inject(sema);
         assertThat(get.failure()).hasMessageContaining(FAILED);
-        assertThatThrownBy(() -> sema.get("report")).hasMessageContaining(FAILED);
-    }
-
-    @Test
-    void failureEndsACampaign() {
-        Election election = lock.campaign(hold -> Background.sleepUntilInterrupted());
-        next(WAIT);
-        inject(Fault.TIMER);
-        assertThat(Background.run(election::await).failure()).hasMessageContaining(FAILED);
     }
 
     @Test
@@ -96,7 +79,7 @@ class WatchdogTest extends VirtualTimeFixture {
         Acquisition.Receiver receiver = new Acquisition.Receiver() {
             @Override
             public void granted(Hold hold) {
-                exhaust();
+                LoopFault.exhaust();
             }
 
             @Override
@@ -135,18 +118,5 @@ class WatchdogTest extends VirtualTimeFixture {
         assertThat(failed.failure()).isInstanceOf(ClientClosedException.class);
         settle();
         assertThat(watchdog.size()).isEqualTo(before);
-    }
-
-    private void inject(Fault fault) {
-        switch (fault) {
-            case SUBMITTED_TASK -> loop.submit(WatchdogTest::exhaust);
-            case EXECUTED_TASK -> loop.execute(WatchdogTest::exhaust);
-            case TIMER -> loop.submit(() -> loop.after(0, WatchdogTest::exhaust));
-            case THREAD_EXIT -> loop.submit(loop::exit);
-        }
-    }
-
-    private static void exhaust() {
-        throw new OutOfMemoryError("injected");
     }
 }
