@@ -8,4 +8,9 @@ public class LockLostException extends SemaException {
     public LockLostException(String message, String lockName) {
         super(message, lockName);
     }
+
+    /** Returns an exception for the same loss with another message. */
+    LockLostException withMessage(String message) {
+        return new LockLostException(message, lockName().orElseThrow());
+    }
 }

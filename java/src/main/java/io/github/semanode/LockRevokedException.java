@@ -25,4 +25,9 @@ public final class LockRevokedException extends LockLostException {
     public Reason reason() {
         return reason;
     }
+
+    @Override
+    LockLostException withMessage(String message) {
+        return new LockRevokedException(message, lockName().orElseThrow(), reason);
+    }
 }

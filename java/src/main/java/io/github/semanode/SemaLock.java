@@ -24,19 +24,20 @@ public final class SemaLock implements Lock {
     }
 
     /**
-     * Reports whether the current thread has locked this view, or one that this view can reenter, and has not lost the
+     * Reports whether the current thread has locked this view's names in its mode, read or write, and has not lost the
      * lock. It sends no request. Unlike {@link Hold#isHeld}, it stays true while a closing client waits for the unlock.
      *
      * <p>Once this method has reported a loss, a thread that has locked only once may skip its {@link #unlock}. Its
      * next lock then starts anew, with a new token, and after one TTL it no longer counts as having locked. A thread
-     * that has reentered must still unlock, because a new lock would hide the loss from the outer code.
+     * that has reentered must still unlock, because a new lock would hide the loss from the outer code. Until it
+     * does, it cannot lock that name again, so prefer an unconditional unlock.
      *
      * <p>This method never releases the lock, because the work may still be running. Without an unlock, other clients
      * wait until the lock expires.
      */
     public boolean isHeldByCurrentThread() {
         ThreadHolds.Entry state = find();
-        if (state == null || !state.hold.options().covers(lock.options())) {
+        if (state == null || !includesThisView(state)) {
             return false;
         }
         if (!state.hold.isLost() && !state.hold.isClosed()) {
@@ -102,6 +103,11 @@ public final class SemaLock implements Lock {
     public void unlock() {
         ThreadHolds.Entry state = state();
         state.count--;
+        // A view whose own mode is not locked unlocks the other mode.
+        boolean unlocksRead = isReadView() ? state.reads > 0 : state.reads > state.count;
+        if (unlocksRead) {
+            state.reads--;
+        }
         if (state.count == 0) {
             holds.remove(state);
             state.hold.close();
@@ -129,7 +135,8 @@ public final class SemaLock implements Lock {
     }
 
     private void enter(Hold hold) {
-        holds.add(ThreadHolds.Scope.VIEW, hold);
+        ThreadHolds.Entry state = holds.add(ThreadHolds.Scope.VIEW, hold);
+        countRead(state);
     }
 
     private boolean reenter() {
@@ -146,9 +153,39 @@ public final class SemaLock implements Lock {
                     + " in a weaker mode or with other names: unlock it first, because a lock cannot be upgraded";
             throw new InvalidRequestException(message, lock.name());
         }
-        state.hold.check();
+        checkReentry(state);
         state.count++;
+        countRead(state);
         return true;
+    }
+
+    /** Rejects a lost lock. A new token would let a stale write of the outer code pass the fence. */
+    private static void checkReentry(ThreadHolds.Entry state) {
+        try {
+            state.hold.check();
+        } catch (LockLostException e) {
+            if (!state.hold.isLost()) {
+                throw e;
+            }
+            throw e.withMessage(e.getMessage() + "; this thread cannot lock it again while it has " + state.count
+                    + " skipped or pending unlock(s): call unlock() unconditionally in a finally block,"
+                    + " and use atLeast for a throttle");
+        }
+    }
+
+    private void countRead(ThreadHolds.Entry state) {
+        if (isReadView()) {
+            state.reads++;
+        }
+    }
+
+    private boolean includesThisView(ThreadHolds.Entry state) {
+        long countInMode = isReadView() ? state.reads : state.count - state.reads;
+        return countInMode > 0 && state.hold.options().covers(lock.options());
+    }
+
+    private boolean isReadView() {
+        return lock.options().first().shared();
     }
 
     private ThreadHolds.Entry state() {
@@ -171,7 +208,7 @@ public final class SemaLock implements Lock {
 
     /** If the thread skips its unlock and never uses the name again, nothing else removes its state. */
     private void removeLater(ThreadHolds.Entry state) {
-        Loop loop = lock.session().loop();
+        Loop loop = lock.session().loop(); // the hold's own loop may have failed
         loop.submit(() -> loop.after(state.hold.options().ttl(), () -> holds.remove(state)));
     }
 

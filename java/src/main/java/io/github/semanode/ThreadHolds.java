@@ -34,6 +34,8 @@ final class ThreadHolds {
         // The state of a view, which only the entry's thread uses.
         /** The number of unlocks that are outstanding. */
         long count = 1;
+        /** The part of the count that belongs to read views. */
+        long reads;
         /** Whether isHeldByCurrentThread has reported a loss while only one unlock was outstanding. */
         boolean unlockOptional;
 

@@ -5,9 +5,12 @@ import static java.util.concurrent.TimeUnit.MILLISECONDS;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import java.time.Duration;
 import java.util.concurrent.locks.LockSupport;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 class SemaLockTest extends RealNodeFixture {
     private final SemaLock view = lock.asLock();
@@ -57,6 +60,97 @@ class SemaLockTest extends RealNodeFixture {
         assertThat(Background.call(reader::isHeldByCurrentThread).result()).isFalse();
         reader.unlock();
         assertThat(reader.isHeldByCurrentThread()).isFalse();
+    }
+
+    /** A capital letter locks the read or the write view, and a small one unlocks it. */
+    @ParameterizedTest
+    @ValueSource(strings = {"WRrw", "WRwr", "WWRRwrwr", "WRwWrw", "RRrr"})
+    void readAndWriteViewsAreCountedSeparately(String steps) throws Exception {
+        SemaLock reader = lock.shared().asLock();
+        int reads = 0;
+        int writes = 0;
+        for (String step : steps.split("", steps.length())) {
+            switch (step) {
+                case "R" -> {
+                    reader.lock();
+                    reads++;
+                }
+                case "r" -> {
+                    reader.unlock();
+                    reads--;
+                }
+                case "W" -> {
+                    view.lock();
+                    writes++;
+                }
+                default -> {
+                    view.unlock();
+                    writes--;
+                }
+            }
+            assertThat(reader.isHeldByCurrentThread()).isEqualTo(reads > 0);
+            assertThat(view.isHeldByCurrentThread()).isEqualTo(writes > 0);
+            if (reads + writes > 0) {
+                assertBusy(lock);
+            }
+        }
+        cluster.awaitFree(name);
+    }
+
+    @Test
+    void viewWhoseModeIsNotLockedUnlocksTheOtherMode() {
+        SemaLock reader = lock.shared().asLock();
+        view.lock();
+        view.lock();
+        reader.unlock();
+        reader.lock();
+        assertThat(reader.isHeldByCurrentThread()).isTrue();
+
+        reader.lock();
+        view.unlock();
+        view.unlock();
+        view.lock();
+        assertThat(view.isHeldByCurrentThread()).isTrue();
+        view.unlock();
+        reader.unlock();
+        cluster.awaitFree(name);
+    }
+
+    @Test
+    void skippedNestedUnlocksNeverExpireAndTheExceptionCountsThem() {
+        view.lock();
+        view.lock();
+        for (int i = 0; i < 3; i++) {
+            pauseClient();
+            assertThat(view.isHeldByCurrentThread()).isFalse();
+            Background.call(() -> sema.get(name)).result(); // the loop has run its timers
+        }
+        assertThatThrownBy(view::lock)
+                .isInstanceOf(LockLostException.class)
+                .hasMessageContainingAll("could not be renewed", "2 skipped", "unlock() unconditionally", "atLeast");
+    }
+
+    @Test
+    void reenteringAfterTheMaximumHoldTimeReportsThatReason() {
+        lock.atMost(Duration.ofMinutes(5)).asLock().lock();
+        pauseClient();
+        assertThatThrownBy(view::lock)
+                .hasMessageContaining("1 skipped")
+                .isInstanceOfSatisfying(
+                        LockRevokedException.class,
+                        e -> assertThat(e.reason()).isEqualTo(LockRevokedException.Reason.MAXIMUM));
+    }
+
+    @Test
+    void newSessionDoesNotHideTheLossFromTheOuterCode() {
+        SemaLock reader = lock.shared().asLock(); // the lost lock does not block another reader
+        reader.lock();
+        LoopFault.TIMER.injectAndAwait(sema);
+        Await.until("the lock is lost", reader.hold()::isLost);
+        assertThatThrownBy(reader::lock).isInstanceOf(LockLostException.class);
+        assertThatThrownBy(reader::unlock).isInstanceOf(LockLostException.class);
+        reader.lock();
+        reader.unlock();
     }
 
     @Test
