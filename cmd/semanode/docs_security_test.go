@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -21,11 +22,17 @@ import (
 // "Set up a secure cluster" results in three nodes that admit only clients with TLS, a token and the permission.
 func TestDocumentedSecureCluster(t *testing.T) {
 	t.Parallel()
-	needPrograms(t, "sha256sum")
 	doc := newDocRunner(t)
 	doc.program("runuser", `shift 3; exec "$@"`)
 	doc.program("systemctl", "")
-	doc.run(doc.block("security.md", "cert node nodes"))
+	doc.program("useradd", "")
+	printed := doc.run("exec 2>&1\n" + doc.block("security.md", "cert node nodes"))
+	hashes := regexp.MustCompile(`sha256:\w+`).FindAllString(printed, -1)
+	if len(hashes) != 2 || strings.Contains(printed, "command failed") {
+		t.Fatalf("want two hashes and no error:\n%s", printed)
+	}
+	withHashes := strings.NewReplacer("BILLING_HASH", hashes[0], "OPERATOR_HASH", hashes[1])
+	doc.run(withHashes.Replace(doc.block("security.md", "cat > access.yaml")))
 	var nodes []*process
 	for i := range 3 {
 		nodes = append(nodes, doc.startSecureNode(i))
@@ -47,14 +54,16 @@ func TestDocumentedSecureCluster(t *testing.T) {
 	}
 }
 
-// startSecureNode runs the step "Start the nodes" with the directories and addresses of node i, and then runs the
-// command of the systemd unit.
+// startSecureNode prepares a host without a package, and runs the step "Start the nodes" without systemd. It uses the
+// directories and addresses of node i.
 func (doc *docRunner) startSecureNode(i int) *process {
 	t := doc.t
 	id := localID(i)
-	etc := t.TempDir()
 	own := strings.NewReplacer(
-		"/etc/semanode", etc,
+		"/etc/semanode", filepath.Join(t.TempDir(), "semanode"),
+		"/etc/systemd/system", t.TempDir(),
+		"/usr/bin", t.TempDir(),
+		" -o semanode", "",
 		" -g semanode", "",
 		"id: n1", "id: "+id,
 		doc.data, doc.data+"-"+id,
@@ -64,12 +73,16 @@ func (doc *docRunner) startSecureNode(i int) *process {
 	home := certDir{t, t.TempDir()}
 	must(t, os.CopyFS(home.dir, os.DirFS(doc.dir)))
 	home.write("semanode.yaml", own.Replace(home.read("semanode.yaml")))
+	unit, err := os.ReadFile("../../deploy/semanode.service")
+	must(t, err)
+	home.write("semanode.service", string(unit))
 
-	printed := doc.run("cd " + home.dir + " && exec 2>&1\n" + own.Replace(doc.block("security.md", "systemctl enable")))
+	setup := doc.block("install.md", "useradd") + doc.block("security.md", "systemctl enable")
+	printed := doc.run("cd " + home.dir + " && exec 2>&1\n" + own.Replace(setup))
 	if strings.Contains(printed, "warning:") || strings.Contains(printed, "command failed") {
 		t.Fatalf("the setup of %s reports a problem:\n%s", id, printed)
 	}
-	return doc.begin("exec semanode serve --config " + filepath.Join(etc, "semanode.yaml"))
+	return doc.begin("exec " + own.Replace(doc.block("security.md", "semanode serve --config")))
 }
 
 // documentedCertificates runs the commands that create a cluster's certificates.

@@ -315,12 +315,9 @@ func TestScriptsDoNotCheckFaultTolerance(t *testing.T) {
 
 // The package can be installed over a manual installation that followed docs/operating/install.md.
 func overManualInstall(t *testing.T, b built) {
-	m := boot(t, b.binary, b.deb, root+"/deploy/semanode.service", root+"/deploy/semanode.sysusers")
-	m.run(`cd /root && install -m 755 semanode /usr/bin/
-		install -m 644 semanode.sysusers /usr/lib/sysusers.d/semanode.conf && systemd-sysusers
-		install -d -m 750 -g semanode /etc/semanode
-		echo 'data-dir: /var/lib/semanode' | install -m 640 -g semanode /dev/stdin /etc/semanode/semanode.yaml
-		install -m 644 semanode.service /etc/systemd/system/`)
+	m := boot(t, b.binary, b.deb, root+"/deploy/semanode.service")
+	m.run("cd /root\n" + docpage.Commands(t, root+"/docs/operating/install.md", "Prepare a host for a node")[0])
+	m.run("echo 'data-dir: /var/lib/semanode' | install -m 640 -g semanode /dev/stdin /etc/semanode/semanode.yaml")
 	m.run(configure)
 	m.run("systemctl enable --now semanode && semanode acquire kept --timeout 1h")
 	m.run("dpkg -i /root/semanode_*.deb")
