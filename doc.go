@@ -3,7 +3,8 @@
 //
 // This package contains the [Service] interface, its result types ([Info] and [Status]), its
 // errors, and [Isolate], which runs a function while holding a lock. It depends on no other module,
-// so code that only takes locks needs no other dependency. Two packages implement Service:
+// so a library that only accepts a Service needs no other dependency. Two packages implement
+// Service:
 //
 //   - Package client connects to a cluster over the network.
 //   - Package cluster embeds a node in your process. The node is itself a Service, and also

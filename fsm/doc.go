@@ -18,7 +18,8 @@
 // machine sets clock = max(clock, stamp), but only if the batch was stamped in the Raft term in
 // which its entry was appended. A stamp from a leader that was deposed and reelected in between
 // does not measure time under one leader. A hold has expired when deadline <= clock; all of Sema
-// uses this definition. Batches also carry wall-clock time, which is only for display.
+// uses this definition. Batches also carry wall-clock time, for display and for clock tokens.
+// Expiry never depends on it.
 //
 // # Attempts
 //

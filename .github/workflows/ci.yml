@@ -14,7 +14,7 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  # These steps need nothing but Go and Python, and run as a normal user.
+  # These steps run as a normal user. They need Go and Python, and compat also needs Node.js, a JDK and Maven.
   go:
     name: ${{ matrix.steps }}
     runs-on: ubuntu-24.04
