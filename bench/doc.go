@@ -33,6 +33,7 @@
 //	cycle/tls/64         mutual TLS
 //	transfers/shared/64  multi-locks
 //	poll/each/64         polling a busy lock
+//	java-capacity        10,000 locks and 5,000 waiters in one JVM
 //	rolling              200 leader kills in a row
 //
 // Run these commands in the root of the repository:
