@@ -23,7 +23,7 @@ def main(endpoint: str) -> None:
             lock.mark_done()
             token = lock.token
             assert other.release_token("done", token).result()  # the end of the block must not raise this loss
-        assert database.execute("SELECT name, token FROM sema_fence").fetchall() == [("done", token)]
+        assert database.execute("SELECT * FROM sema_fence").fetchall() == [("done", token)]
     client.close().result()
     other.close().result()
 
