@@ -8,12 +8,19 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import java.time.Duration;
 import java.util.concurrent.locks.LockSupport;
 import java.util.stream.Stream;
+import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 class SemaLockTest extends RealNodeFixture {
     private final SemaLock view = lock.asLock();
+
+    /** Otherwise, closing the client would wait for the locks of a test that has failed. */
+    @AfterEach
+    void endLeases() {
+        pauseClient();
+    }
 
     @Test
     void allViewsOfANameShareTheCountOfAThread() throws Exception {
@@ -125,7 +132,7 @@ class SemaLockTest extends RealNodeFixture {
             assertThat(view.isHeldByCurrentThread()).isFalse();
             Background.call(() -> sema.get(name)).result(); // the loop has run its timers
         }
-        assertThatThrownBy(view::lock)
+        assertThatThrownBy(view::tryLock)
                 .isInstanceOf(LockLostException.class)
                 .hasMessageContainingAll("could not be renewed", "2 skipped", "unlock() unconditionally", "atLeast");
     }
