@@ -1,0 +1,114 @@
+package simsql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/semanode/sema/internal/wakeup"
+)
+
+const (
+	// Latency is the virtual time that a statement in a transaction takes, so that transactions can interleave.
+	Latency = time.Millisecond
+
+	// The pause before another try of a blocked statement doubles between these limits.
+	minRetryPause = 5 * Latency
+	maxRetryPause = time.Second
+)
+
+// statement is one execution of a statement, with all its tries.
+type statement struct {
+	conn        *conn
+	query       string // without leading comments
+	name        string // its first word and its call site
+	send        func() error
+	prepareOnly bool
+	pause       time.Duration // before the latest try
+}
+
+var (
+	leadingComments = regexp.MustCompile(`^(?:\s|--.*|/\*(?s:.*?)\*/)*`)
+	firstWord       = regexp.MustCompile(`[[:alpha:]]+`)
+	// unsupported matches the statements that put a session into a state in which others cannot be tried again.
+	unsupported = regexp.MustCompile(`(?is)^(?:(?:BEGIN|START\s+TRANSACTION)\b[^;]*;?\s*$|COPY\b.*\bSTDIN\b)`)
+	// isSetting matches SET statements, some of which fail after a savepoint. Only SET CONSTRAINTS can block.
+	isSetting     = regexp.MustCompile(`(?i)^SET\b[^;]*(?:;\s*SET\b[^;]*)*;?\s*$`).MatchString
+	isConstraints = regexp.MustCompile(`(?i)\bSET\s+CONSTRAINTS\b`).MatchString
+)
+
+// newStatement must be called on the program's goroutine.
+func newStatement(c *conn, query string, send func() error) *statement {
+	query = query[len(leadingComments.FindString(query)):]
+	verb := strings.ToUpper(firstWord.FindString(query))
+	return &statement{conn: c, query: query, name: verb + " at " + callSite(), send: send}
+}
+
+func (s *statement) run(ctx context.Context) error {
+	c := s.conn
+	if unsupported.MatchString(s.query) {
+		err := fmt.Errorf("testcluster: Replica.Postgres does not support the %s: use BeginTx instead of BEGIN, and INSERT instead of COPY", s.name)
+		c.process.Fail(err)
+		return err
+	}
+	switch {
+	case c.tx != nil:
+		return c.tx.run(ctx, s)
+	case s.prepareOnly:
+		return s.retry(ctx, s.try)
+	}
+	return c.process.Do(Effect{
+		Name: s.name,
+		Try:  func() error { return c.request(s.try) },
+		Wait: func() error { return s.wait(ctx) },
+	})
+}
+
+// retry makes a request until it is not blocked.
+func (s *statement) retry(ctx context.Context, try func() error) error {
+	for {
+		if err := s.conn.request(try); !errors.Is(err, ErrBlocked) {
+			return err
+		}
+		if err := s.wait(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// try sends the statement once. db.mu must be held.
+func (s *statement) try() error {
+	err := s.send()
+	if sqlState(err) == lockNotAvailable {
+		return ErrBlocked
+	}
+	if err != nil || !s.prepareOnly {
+		s.conn.db.recordResult(s.name, s.query, err)
+	}
+	return err
+}
+
+// wait sleeps until the next try of a blocked statement.
+func (s *statement) wait(ctx context.Context) error {
+	if s.pause == 0 {
+		s.conn.process.Record(fmt.Sprintf("waits for a database lock in %q", s.name))
+	}
+	s.pause = min(max(2*s.pause, minRetryPause), maxRetryPause)
+	return s.sleep(ctx, s.pause)
+}
+
+// sleep waits for d, and then for the end of any pause. If ctx is done first, it closes the session, as drivers do.
+func (s *statement) sleep(ctx context.Context, d time.Duration) error {
+	wakeup.Sleep(ctx, d)
+	s.conn.process.AwaitResume(ctx)
+	err := ctx.Err()
+	if err != nil {
+		s.conn.terminate(err)
+	}
+	return err
+}
+
+func (s *statement) mayBlock() bool { return !isSetting(s.query) || isConstraints(s.query) }
