@@ -10,8 +10,8 @@
 // # Testing a program
 //
 // [Simulate] runs your program on several replicas, which embed a node or are only clients. The program takes its own
-// locks, and wraps each access to a fake store in [Replica.Do]. Simulate pauses, kills, cuts off and restarts the
-// replicas, and checks your invariant after every access. Start with its example.
+// locks, and uses a real database through [Replica.Postgres], or a fake store through [Replica.Do]. Simulate pauses, kills,
+// cuts off and restarts the replicas, and checks your invariant after every access. Start with its example.
 //
 // # Testing a critical section
 //

@@ -18,7 +18,8 @@ func ExampleSimulate() {
 	run(func(t *testing.T) { // the body of a test function
 		var tokens fence.Memory
 		var log []uint64
-		opts := testcluster.SimulateOptions{TTL: 5 * time.Second, ClientsOnly: true}
+		opts := testcluster.SimulateOptions{TTL: 5 * time.Second, ClientsOnly: true, RequireSuccess: true}
+		opts.Nodes = 1
 		opts.Check = func() error {
 			if !slices.IsSorted(log) {
 				return fmt.Errorf("the log is out of order: %v", log)

@@ -8,16 +8,24 @@ import (
 	"sync"
 	"time"
 	"unicode"
+
+	"github.com/semanode/sema/internal/wakeup"
 )
 
-// pendingEffect is a call of [Replica.Do] whose effect has not run yet.
+// pendingEffect is an effect that has not run yet.
 type pendingEffect struct {
-	replica *Replica
-	what    string
-	kind    string
-	stale   bool          // during its pause, another replica took over an expired lock and worked; set before release
-	release func()        // lets the call continue; it may be called more than once
-	done    chan struct{} // closed when the call returns
+	effect
+	replica   *Replica
+	release   func()        // lets the call continue; it may be called more than once
+	tried     chan struct{} // closed when the effect has run, was skipped or is blocked in the database
+	markTried func()
+
+	// A fault sets these before it calls release.
+	paused    bool
+	delay     time.Duration // before the effect runs
+	late      bool          // during the pause, the name of an expired lock was granted again, and another replica worked
+	stale     bool          // the expired lock was also reclaimed, which a free permit or another reader does not require
+	resultDue chan struct{} // if not nil, the call returns only once it is closed
 }
 
 // effectKind returns the name of an effect without its numbers and IDs.
@@ -35,9 +43,10 @@ type trap struct {
 }
 
 // intercept offers an effect to the trap, if one is set, and waits until the effect may run.
-func (s *simulation) intercept(r *Replica, what string) *pendingEffect {
+func (s *simulation) intercept(r *Replica, next effect) *pendingEffect {
 	released := make(chan struct{})
-	e := &pendingEffect{replica: r, what: what, kind: effectKind(what), done: make(chan struct{})}
+	e := &pendingEffect{effect: next, replica: r, tried: make(chan struct{})}
+	e.markTried = sync.OnceFunc(func() { close(e.tried) })
 	e.release = sync.OnceFunc(func() { close(released) })
 	s.mu.Lock()
 	s.seen[e.kind] = true
@@ -49,6 +58,10 @@ func (s *simulation) intercept(r *Replica, what string) *pendingEffect {
 	select {
 	case trap.effects <- e:
 		<-released
+		if e.delay > 0 {
+			wakeup.Sleep(s.ctx, e.delay)
+			r.host.gate.Pass(nil)
+		}
 	case <-trap.removed:
 	}
 	return e

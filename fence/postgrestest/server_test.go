@@ -37,6 +37,9 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	if os.Getenv(childVariable) != "" { // it uses the server of its parent
+		os.Exit(m.Run())
+	}
 	bin, err := binaries()
 	if err != nil {
 		noServer = err

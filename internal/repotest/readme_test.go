@@ -17,9 +17,8 @@ func TestReadmePrograms(t *testing.T) {
 		{"docs/clients/go.md", "examples/lock/main.go", "func main("},
 		{"README.md", "examples/embed/main.go", "func run("},
 		{"README.md", "examples/faults_test.go", "func TestDeposits("},
-		{"docs/guides/simulation.md", "examples/faults_test.go", "func TestDeposits("},
-		{"docs/guides/simulation.md", "examples/faults_test.go", "func deposit("},
-		{"docs/guides/simulation.md", "examples/faults_test.go", "type bank struct"},
+		{"docs/guides/simulation.md", "examples/faults_test.go", "func (s fakeStore) transact("},
+		{"docs/guides/simulation.md", "fence/postgrestest/simulate_guide_test.go", "import ("},
 
 		{"docs/guides/recipes.md", "examples/leader/main.go", "func campaign("},
 		{"docs/reference/semaphore-service.md", "examples/isolate_test.go", "func nightlyReport("},

@@ -31,12 +31,21 @@ func RunWithoutIO(t *testing.T, test func(t *testing.T)) {
 	w.run(t, test)
 }
 
+// Program describes a test of [RunProgram]. Its functions are called from outside the bubble, and must not block.
+type Program struct {
+	// Findings returns the end of the message for a stall.
+	Findings func() string
+	// Requests returns how many requests the test has sent to a real server. It is not stalled on I/O while that number grows.
+	Requests func() int64
+	// IOCause returns the cause and remedy of a stall on I/O in a test that has sent requests, or "" if they are unknown.
+	IOCause func(stack string) string
+}
+
 // RunProgram is like RunWithoutIO, for a test that runs a whole program. A stall on a mutex or in a loop is a failure
-// too, whose message ends with the result of findings. If goroutines outlive the test, RunProgram returns their stacks
-// instead of panicking. They stay blocked forever.
-func RunProgram(t *testing.T, findings func() string, test func(t *testing.T)) (leaked []string) {
+// too. If goroutines outlive the test, RunProgram returns their stacks instead of panicking. They stay blocked forever.
+func RunProgram(t *testing.T, program Program, test func(t *testing.T)) (leaked []string) {
 	t.Helper()
-	w := watcher{ioAdvice: `Use fakes without I/O, create channels in the program, or use "semanode chaos"`, findings: findings}
+	w := watcher{ioAdvice: `Use Replica.Postgres or fakes without I/O, create channels in the program, or use "semanode chaos"`, program: &program}
 	defer func() {
 		p := recover()
 		if p == nil {
@@ -53,10 +62,11 @@ func RunProgram(t *testing.T, findings func() string, test func(t *testing.T)) (
 
 // watcher observes one bubble from outside.
 type watcher struct {
-	ioAdvice string        // if not empty, a stall on real I/O is a failure with this remedy
-	findings func() string // if not nil, every stall is a failure
-	beats    atomic.Int64  // virtual seconds since the last check
-	id       atomic.Value  // the bubble's number in stack dumps, as a string
+	ioAdvice string       // if not empty, a stall on real I/O is a failure with this remedy
+	program  *Program     // if not nil, every stall is a failure
+	requests int64        // of the program, at the last check
+	beats    atomic.Int64 // virtual seconds since the last check
+	id       atomic.Value // the bubble's number in stack dumps, as a string
 }
 
 func (w *watcher) run(t *testing.T, test func(t *testing.T)) {
@@ -94,6 +104,7 @@ const (
 	tick         = 500 * time.Millisecond // real time between checks
 	slowBeats    = 25                     // a bubble is inspected only if fewer virtual seconds pass in a tick
 	stalledTicks = 6                      // samples that must show a wait for real I/O, net of those that do not
+	serverTicks  = 20                     // the same for a test that uses a server, which may be busy
 	warnTicks    = 60                     // ticks without progress before a warning
 )
 
@@ -108,7 +119,7 @@ func (w *watcher) watch(name string, done <-chan struct{}) {
 		passed := w.beats.Swap(0)
 		if still++; passed > 0 {
 			still = 0
-		} else if still == warnTicks && w.findings != nil {
+		} else if still == warnTicks && w.program != nil {
 			active := slices.DeleteFunc(w.stacks(), func(stack string) bool { return strings.Contains(stack, "(durable)") })
 			w.exit(name, "a loop that never sleeps.\n    Sleep in every loop, and leave it when the context is done", strings.Join(active, "\n\n"))
 		} else if still%warnTicks == 0 {
@@ -117,22 +128,38 @@ func (w *watcher) watch(name string, done <-chan struct{}) {
 				name, warnTicks*tick, os.Getpid())
 		}
 		skipSample := stalled == 0 && ticks%4 != 0 // a sample stops all goroutines, so take few
-		if w.ioAdvice == "" || passed >= slowBeats || skipSample {
+		if w.sentRequests() || w.ioAdvice == "" || passed >= slowBeats || skipSample {
 			stalled = 0
 		} else if cause, stack := w.diagnose(passed == 0); cause == "" {
 			stalled = max(stalled-1, 0) // a run with repeated I/O computes in between
-		} else if stalled++; stalled == stalledTicks {
+		} else if stalled++; stalled == w.stallLimit() {
 			w.exit(name, cause, stack)
 		}
 	}
+}
+
+// sentRequests reports whether the program has sent a request since the last call.
+func (w *watcher) sentRequests() bool {
+	before := w.requests
+	if w.program != nil {
+		w.requests = w.program.Requests()
+	}
+	return w.requests > before
+}
+
+func (w *watcher) stallLimit() int {
+	if w.requests > 0 {
+		return serverTicks
+	}
+	return stalledTicks
 }
 
 // exit ends the test binary. Failing only this test is unsafe: its cleanup, such as httptest.Server.Close, would use
 // channels of the abandoned bubble, which is a fatal error.
 func (w *watcher) exit(name, cause, stack string) {
 	fmt.Printf("--- FAIL: %s\n    testcluster: virtual time is stalled on %s. The test binary must exit.\n\n%s\n", name, cause, stack)
-	if w.findings != nil {
-		fmt.Println(w.findings())
+	if w.program != nil {
+		fmt.Println(w.program.Findings())
 	}
 	os.Exit(1)
 }
@@ -140,9 +167,13 @@ func (w *watcher) exit(name, cause, stack string) {
 // diagnose returns the cause of a stall with its remedy, and the stack of the waiting goroutine, or "" if it finds none.
 func (w *watcher) diagnose(stopped bool) (cause, stack string) {
 	if cause, stack := findExternalWait(allStacks(), w.id.Load()); cause != "" {
-		return fmt.Sprintf("real I/O: a goroutine is waiting for %s.\n    %s", cause, w.ioAdvice), stack
+		cause = fmt.Sprintf("real I/O: a goroutine is waiting for %s.\n    %s", cause, w.ioAdvice)
+		if w.requests > 0 {
+			cause = cmp.Or(w.program.IOCause(stack), cause)
+		}
+		return cause, stack
 	}
-	if w.findings != nil && stopped {
+	if w.program != nil && stopped {
 		if stack := findMutexWait(w.stacks()); stack != "" {
 			return "a mutex whose holder is sleeping or paused.\n    Do not hold a mutex around Do, a timer or a call of the client", stack
 		}

@@ -1,0 +1,62 @@
+//go:build unix
+
+// This is the test of docs/guides/simulation.md. TestSimulateGuide runs it with a database.
+
+package postgrestest_test
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"os"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	_ "github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/semanode/sema/fence"
+	"github.com/semanode/sema/testcluster"
+)
+
+func TestDeposit(t *testing.T) {
+	dsn := os.Getenv("TEST_DSN")
+	if dsn == "" {
+		t.Skip("TEST_DSN is not set")
+	}
+	admin, err := sql.Open("pgx", dsn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer admin.Close()
+	// Each run has a new cluster, whose tokens start again, so it also needs a new sema_fence.
+	_, err = admin.Exec(`DROP TABLE IF EXISTS account, sema_fence;
+		CREATE TABLE account (id bigint PRIMARY KEY, balance bigint NOT NULL);
+		INSERT INTO account VALUES (7, 0);` + fence.Schema)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var confirmed atomic.Int64
+	opts := testcluster.SimulateOptions{ClientsOnly: true, RequireSuccess: true}
+	opts.Nodes = 1
+	opts.Check = func() error {
+		var balance int64
+		if err := admin.QueryRow("SELECT balance FROM account").Scan(&balance); err != nil {
+			return err
+		}
+		if n := confirmed.Load(); balance < n {
+			return fmt.Errorf("the balance is %d after %d deposits", balance, n)
+		}
+		return nil
+	}
+	testcluster.Simulate(t, opts, func(ctx context.Context, r *testcluster.Replica) {
+		db := r.Postgres(admin.Driver(), dsn)
+		for ctx.Err() == nil {
+			if deposit(ctx, r.Client, db, 7, 1) == nil { // may fail during a fault
+				confirmed.Add(1)
+			}
+			time.Sleep(5 * time.Second)
+		}
+	})
+}

@@ -1,0 +1,49 @@
+package testcluster
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+
+	"github.com/semanode/sema/testcluster/internal/simsql"
+)
+
+// Postgres returns a pool of connections to a real PostgreSQL database, with which the program runs its own SQL and needs
+// no call of [Replica.Do]. d is the driver of github.com/jackc/pgx/v5/stdlib or github.com/lib/pq, which [sql.DB.Driver]
+// returns. The pool is closed when the program returns, and the transactions of a killed replica are rolled back.
+//
+// Each BEGIN, each COMMIT and each statement outside a transaction is an effect, which is named by its source line. Waits for
+// row locks and the idle limit of the token check use virtual time. The test fails if the replica cannot connect, if
+// transactions deadlock, or if a statement fails every time for another reason than a duplicate or a serialization failure.
+//
+// [SimulateOptions.Check] must use its own pool, which must connect before [Simulate] is called, and must not lock rows. See
+// docs/guides/simulation.md for an example and the limits.
+func (r *Replica) Postgres(d driver.Driver, dsn string) *sql.DB {
+	db := r.host.sim.database.Open(sqlProcess{r}, d, dsn)
+	context.AfterFunc(r.running, func() { _ = db.Close() }) // closing its connections cannot fail
+	return db
+}
+
+// sqlProcess implements [simsql.Process].
+type sqlProcess struct{ *Replica }
+
+func (p sqlProcess) Life() context.Context           { return p.life }
+func (p sqlProcess) AwaitResume(ctx context.Context) { p.host.gate.Pass(ctx.Done()) }
+func (p sqlProcess) Record(text string)              { p.host.sim.record(&p.actor, "%s", text) }
+
+func (p sqlProcess) Do(e simsql.Effect) error {
+	return p.do(effect{what: e.Name, kind: e.Name, isBegin: e.IsBegin, try: e.Try, wait: e.Wait})
+}
+
+func (p sqlProcess) CountResult(kind string, err error) {
+	s := p.host.sim
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.countResult(kind, err)
+}
+
+// Fail reports only the first error, because all replicas usually get the same one.
+func (p sqlProcess) Fail(err error) {
+	s := p.host.sim
+	s.databaseFailed.Do(func() { s.fail(err) })
+}
