@@ -38,6 +38,9 @@ type Service interface {
 	// Acquired if this value holds the lock. If there are several holders, Get returns this value's own
 	// lock if it has one, and the oldest otherwise. For a semaphore that is only reserved, see
 	// [Info.WaitingFor].
+	//
+	// Get also returns a holder that has expired, for example after a crash, until its lock is
+	// reclaimed. Check [Info.Expired] before you conclude that the holder is running.
 	Get(ctx context.Context, name string) (Info, error)
 }
 

@@ -117,6 +117,7 @@ func (c *Client) Release(ctx context.Context, name string) error {
 }
 
 // Get implements [sema.Service]. The Client's own locks include those from [Client.Lock].
+// The holder may have crashed long ago, so check [sema.Info.Expired].
 func (c *Client) Get(ctx context.Context, name string) (sema.Info, error) {
 	got, err := c.Line(ctx, sema.GetRequest{Name: name})
 	return got.Info, err
