@@ -14,7 +14,7 @@ import (
 //
 // Each BEGIN, each COMMIT and each statement outside a transaction is an effect, which is named by its source line. Waits for
 // row locks and the idle limit of the token check use virtual time. The test fails if the replica cannot connect, if
-// transactions deadlock, or if a statement fails every time for another reason than a duplicate or a serialization failure.
+// transactions deadlock, or if a statement fails every time for a reason other than a duplicate or a serialization failure.
 //
 // [SimulateOptions.Check] must use its own pool, which must connect before [Simulate] is called, and must not lock rows. See
 // docs/guides/simulation.md for an example and the limits.

@@ -167,7 +167,7 @@ func TestCheckFindsDeadJob(t *testing.T) {
 		var lastRun time.Time
 		opts := smallSimulation()
 		opts.Check = func() error {
-			if !lastRun.IsZero() && time.Since(lastRun) > time.Minute {
+			if !lastRun.IsZero() && time.Since(lastRun) > 30*opts.TTL {
 				return errors.New("the job has stopped")
 			}
 			return nil

@@ -218,11 +218,7 @@ func isSerializationFailure(err error) bool {
 
 // transact runs one step in a transaction that begins with the token check.
 func (l *ledger) transact(ctx context.Context, lock *client.Lock, step string, work func(*sql.Tx) error) (err error) {
-	var opts sql.TxOptions
-	if l.has("serializable") {
-		opts.Isolation = sql.LevelSerializable
-	}
-	tx, err := l.db.BeginTx(ctx, &opts)
+	tx, err := l.begin(ctx)
 	if err != nil {
 		return err
 	}
@@ -242,6 +238,15 @@ func (l *ledger) transact(ctx context.Context, lock *client.Lock, step string, w
 		return err
 	}
 	return tx.Commit()
+}
+
+// begin is a second layer of helpers, so only the third line of a call site distinguishes the steps.
+func (l *ledger) begin(ctx context.Context) (*sql.Tx, error) {
+	var opts sql.TxOptions
+	if l.has("serializable") {
+		opts.Isolation = sql.LevelSerializable
+	}
+	return l.db.BeginTx(ctx, &opts)
 }
 
 func (l *ledger) checkToken(ctx context.Context, tx *sql.Tx, lock *client.Lock, step string) error {
@@ -275,6 +280,10 @@ func (l *ledger) write(ctx context.Context, tx *sql.Tx, id, balance int) (err er
 		defer ignoreErrors(brokenQuery)
 	case l.has("broken optional statement"):
 		ignoreErrors("SAVEPOINT own", "SELECT id FROM ledger", brokenQuery, "ROLLBACK TO own")
+	case l.has("failing write"):
+		return errors.New("a mistake outside the SQL")
+	case l.has("idle write"):
+		time.Sleep(fence.IdleLimit + time.Second)
 	case l.has("broken commit"):
 		ignoreErrors(fmt.Sprint("UPDATE ledger SET parent = 9 WHERE id = ", id))
 	}

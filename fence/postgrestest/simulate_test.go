@@ -56,7 +56,7 @@ func TestSimulateGuide(t *testing.T) {
 }
 
 func TestSimulateFindsMissingTokenCheck(t *testing.T) {
-	wantFailure(t, "no check", `(?s)Check failed: the balance.*"COMMIT of ledger_test.go:\d+ from ledger_test.go:\d+"`)
+	wantFailure(t, "no check", `(?s)Check failed: the balance.*"COMMIT of ledger_test.go:\d+ from :\d+`)
 }
 
 func TestSimulateDetectionRates(t *testing.T) {
@@ -113,7 +113,7 @@ func TestSimulateToleratesDistantDatabase(t *testing.T) {
 func TestSimulateNamesCauses(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	const lostUpdate = `(?s)Check failed: the balance.*of ledger_test.go:\d+ from ledger_test.go`
+	const lostUpdate = `(?s)Check failed: the balance.*(of|from) ledger_test.go:\d+ from :\d+`
 	for variant, pattern := range map[string]string{
 		"no check, GORM":             lostUpdate,
 		"no check, sqlx, lib/pq":     lostUpdate,
@@ -124,6 +124,8 @@ func TestSimulateNamesCauses(t *testing.T) {
 		"broken last statement":      `broken SQL: "SELECT at ledger_test.go.*"missing" does not exist`,
 		"broken optional statement":  `broken SQL: "SELECT at ledger_test.go.*"missing" does not exist`,
 		"broken commit":              `broken SQL: "COMMIT of ledger_test.go.*foreign key`,
+		"failing write":              `(?s)inconclusive.*never succeeded:\s+"COMMIT of.*rolled the transaction back`,
+		"idle write":                 `(?s)inconclusive.*never succeeded:\s+"COMMIT of`,
 		"wrong DSN":                  `(?s)cannot connect: .*"missing" does not exist.*check the DSN`,
 		"wrong driver":               "unsuitable driver",
 		"BEGIN statement":            "use BeginTx",

@@ -8,29 +8,47 @@ import (
 	"strings"
 )
 
-// callSite returns the program's two innermost source lines on the stack. The first is often in a helper that all
-// transactions share.
+// maxLines leaves room for several layers of helpers, which all transactions of a program may share.
+const maxLines = 8
+
+type sourceLine struct {
+	file string
+	line int
+}
+
+// callSite returns the program's source lines on the stack, innermost first, as in "db.go:12 from :40 from main.go:7".
 func callSite() string {
 	var callers [64]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(1, callers[:])])
-	var own, dependencies []string
-	for more := true; more && len(own) < 2; {
+	var own, dependencies []sourceLine
+	for more := true; more && len(own) < maxLines; {
 		var f runtime.Frame
 		f, more = frames.Next()
 		if isInfrastructure(f) {
 			continue
 		}
-		line := fmt.Sprintf("%s:%d", path.Base(f.File), f.Line)
+		line := sourceLine{path.Base(f.File), f.Line}
 		if isDependency(f) {
 			dependencies = append(dependencies, line)
-		} else {
+		} else if !slices.Contains(own, line) { // recursion must not create more and more sites
 			own = append(own, line)
 		}
 	}
 	if len(own) == 0 { // a library has started this goroutine
 		own = dependencies[:min(2, len(dependencies))]
 	}
-	return strings.Join(own, " from ")
+	return describe(own)
+}
+
+func describe(lines []sourceLine) string {
+	var parts []string
+	for i, l := range lines {
+		if i > 0 && l.file == lines[i-1].file {
+			l.file = ""
+		}
+		parts = append(parts, fmt.Sprintf("%s:%d", l.file, l.line))
+	}
+	return strings.Join(parts, " from ")
 }
 
 // infrastructure has the prefixes of functions whose files can look like the program's, because they are in the standard

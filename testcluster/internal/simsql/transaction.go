@@ -1,6 +1,7 @@
 package simsql
 
 import (
+	"cmp"
 	"context"
 	"database/sql/driver"
 	"errors"
@@ -15,7 +16,7 @@ import (
 // idleSetting is the setting with which the token check limits the idle time.
 const idleSetting = "idle_in_transaction_session_timeout"
 
-var errRolledBack = errors.New("the program rolled the transaction back; if it only reads, set sql.TxOptions.ReadOnly")
+var errRolledBack = errors.New("the program rolled the transaction back: log its error, or commit it even if it only reads")
 
 // transaction implements [driver.Tx].
 type transaction struct {
@@ -73,14 +74,16 @@ func (tx *transaction) Commit() error {
 func (tx *transaction) Rollback() error {
 	c := tx.conn
 	c.tx = nil
-	return c.request(func() error {
+	err := c.request(func() error {
 		c.db.removeTransaction(c)
 		c.process.Record("rolls back the transaction of " + tx.site)
-		if tx.shouldCommit {
-			c.process.CountResult(tx.commitName(), errRolledBack)
-		}
 		return tx.inner.Rollback()
 	})
+	killed := c.process.Life().Err() != nil
+	if tx.shouldCommit && !killed {
+		c.process.CountResult(tx.commitName(), cmp.Or(err, errRolledBack))
+	}
+	return err
 }
 
 // removeTransaction forgets and returns the open transaction of c, or returns nil if it has none. db.mu must be held.
@@ -162,7 +165,7 @@ func (tx *transaction) startIdleTimer() {
 		c.db.mu.Lock()
 		defer c.db.mu.Unlock()
 		if tx.idleTimer == timer {
-			c.process.Record("loses the idle transaction of " + tx.site)
+			c.process.Record("exceeds the idle limit in the transaction of " + tx.site)
 			c.terminateLocked(idleError{})
 		}
 	})
