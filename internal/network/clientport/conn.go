@@ -46,10 +46,9 @@ const (
 )
 
 var (
-	errStalled     = errors.New("client stalled in the middle of a message")
-	errUnfinished  = errors.New("client has too many incomplete messages")
-	errCertificate = errors.New("client certificate is no longer valid: reconnect with a new one")
-	errAnonymous   = errors.New("too many open calls from unauthenticated clients")
+	errStalled    = errors.New("client stalled in the middle of a message")
+	errUnfinished = errors.New("client has too many incomplete messages")
+	errAnonymous  = errors.New("too many open calls from unauthenticated clients")
 )
 
 // Conn is a client's connection, above TLS. It throttles an expensive client by pausing reads, which
@@ -80,6 +79,7 @@ type Conn struct {
 	belowLimit chan struct{} // closed when delayed falls below maxDelayed; nil if Read is not waiting
 	nextDenial time.Time     // when the latest permission denial is due to be sent
 	expiry     *time.Timer   // fires when the client certificate expires; nil without one
+	reminder   *time.Timer   // logs that the certificate expires soon; set together with expiry
 }
 
 func newConn(conn net.Conn, p *Port) *Conn {
@@ -221,8 +221,8 @@ func (c *Conn) Denied() time.Duration {
 
 // hangUp closes the underlying connection. Closing the TLS connection would send an alert, which could
 // block.
-func (c *Conn) hangUp(reason error) {
-	c.logHangup(reason)
+func (c *Conn) hangUp(reason error, logFields ...any) {
+	c.logHangup(reason, logFields...)
 	var raw net.Conn = c.Conn
 	if c.raw != nil {
 		raw = c.raw
@@ -230,20 +230,9 @@ func (c *Conn) hangUp(reason error) {
 	_ = raw.Close() // the reader gets an error
 }
 
-func (c *Conn) logHangup(reason error) {
-	c.port.log.Warn("closed client connection", "from", c.RemoteAddr(), "reason", reason)
-}
-
-// expireWith closes the connection when the client's certificate, if any, expires. Otherwise the
-// certificate's permissions would last as long as the connection.
-func (c *Conn) expireWith(info credentials.AuthInfo) {
-	tls, ok := info.(credentials.TLSInfo)
-	if !ok || len(tls.State.VerifiedChains) == 0 {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.expiry = time.AfterFunc(time.Until(tls.State.VerifiedChains[0][0].NotAfter), func() { c.hangUp(errCertificate) })
+func (c *Conn) logHangup(reason error, fields ...any) {
+	fields = append(fields, "from", c.RemoteAddr(), "reason", reason)
+	c.port.log.Warn("closed client connection", fields...)
 }
 
 // Close implements [net.Conn].
@@ -252,6 +241,7 @@ func (c *Conn) Close() error {
 	c.mu.Lock()
 	if c.expiry != nil {
 		c.expiry.Stop()
+		c.reminder.Stop()
 	}
 	c.mu.Unlock()
 	return c.Conn.Close()

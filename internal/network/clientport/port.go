@@ -45,7 +45,7 @@ type Config struct {
 	Identities bool
 	// HTTP also allows HTTP/1.1 clients; see [Port.HTTP]. It requires MaxConns.
 	HTTP bool
-	// Logger, if set, logs rejected connections with the reason.
+	// Logger, if set, logs rejected connections with the reason, and client certificates that expire soon.
 	Logger hclog.Logger
 }
 
@@ -54,6 +54,7 @@ type Port struct {
 	maxConns   int
 	identities bool
 	log        *ratelimit.Logger
+	expiries   *expiryLog
 	admission  *admission
 	reads      *readTurns
 	http       *httpListener // nil if only gRPC is served
@@ -64,8 +65,11 @@ type Port struct {
 
 // New returns a Port. It starts no goroutines.
 func New(cfg Config) *Port {
+	if cfg.Logger == nil {
+		cfg.Logger = hclog.NewNullLogger()
+	}
 	p := &Port{maxConns: cfg.MaxConns, identities: cfg.Identities, log: ratelimit.NewLogger(cfg.Logger),
-		admission: newAdmission(), reads: newReadTurns()}
+		expiries: &expiryLog{log: cfg.Logger}, admission: newAdmission(), reads: newReadTurns()}
 	if cfg.HTTP && cfg.MaxConns > 0 {
 		p.http = &httpListener{conns: make(chan *HTTPConn), closed: make(chan struct{})}
 	}

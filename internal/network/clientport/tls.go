@@ -33,7 +33,8 @@ func (c tlsCreds) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo,
 		return conn, info, nil
 	}
 	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) { // neither a probe, nor closed by the listener
-		c.log.Warn("rejected client connection", "from", raw.RemoteAddr(), "reason", explainHandshakeError(err))
+		fields := append(rejectedCertificateFields(err), "from", raw.RemoteAddr(), "reason", explainHandshakeError(err))
+		c.log.Warn("rejected client connection", fields...)
 		if c.http && isPlainHTTP(err) {
 			_ = raw.SetWriteDeadline(time.Now().Add(hangupTime)) // best effort
 			_, _ = io.WriteString(raw, httpsRequiredResponse)
