@@ -57,6 +57,16 @@ func (n *Node) certificateWarnings() (warnings []string) {
 	return warnings
 }
 
+// tlsFileWarnings warns while this node cannot reload its TLS files. Package tlsfiles logs the details.
+func (n *Node) tlsFileWarnings() []string {
+	rejected := n.cfg.Host.TLSFilesRejected
+	if rejected == nil || !rejected() {
+		return nil
+	}
+	return []string{"TLS files rejected, so the previous certificates still apply, and the node would not restart: " +
+		"correct the error that its log shows"}
+}
+
 // expiryWarning returns a warning if the renewal of cert is overdue, by the rule of the alert SemaCertificateExpires.
 func expiryWarning(cert *x509.Certificate) string {
 	kind := "certificate"

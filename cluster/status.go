@@ -103,7 +103,7 @@ func (b backend) nodeStatus() transport.NodeStatus {
 		Level:        level,
 		MaxLevel:     b.ownLevel(),
 		Idle:         b.load.get().idle() && !b.store.TooSlowToLead(),
-		Warnings:     strings.Join(slices.Concat(b.warnings(), b.memberWarnings(), b.accessFileWarnings()), "\n"),
+		Warnings:     strings.Join(slices.Concat(b.warnings(), b.memberWarnings(), b.accessFileWarnings(), b.tlsFileWarnings()), "\n"),
 	}
 	switch record := b.record.get(); {
 	case record.IsMember():

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -134,4 +135,62 @@ func TestGatewayCertificateCannotJoin(t *testing.T) {
 	if transport.CheckNode(d.load("a")) == nil {
 		t.Error("--host turned the certificate into a node's")
 	}
+}
+
+const tlsFilesRejected = "TLS files rejected"
+
+// The warning covers every file of both ports, and does not change the exit code.
+func TestStatusWarnsWhileTLSFilesAreRejected(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	d := newCertDir(t)
+	d.cert("node server --host 127.0.0.1").mustSucceed(t)
+	d.cert("node peer").mustSucceed(t)
+	d.cert("client operator").mustSucceed(t)
+	d.write("client-ca.pem", d.read("ca.pem"))
+	d.write("peer-ca.pem", d.read("ca.pem"))
+	files := map[string]string{
+		"--tls-cert": "server.pem", "--tls-key": "server-key.pem", "--tls-client-ca": "client-ca.pem",
+		"--peer-tls-cert": "peer.pem", "--peer-tls-key": "peer-key.pem", "--peer-tls-ca": "peer-ca.pem",
+	}
+	c := newNodes(t, 3)
+	var own certDir // of the last node
+	for i := range c.processes {
+		own = certDir{t, dataDir(t)}
+		c.more = []string{"--log-level", "info"}
+		for flag, name := range files {
+			own.write(name, d.read(name))
+			c.more = append(c.more, flag, own.path(name))
+		}
+		c.start(i)
+	}
+	for _, p := range c.processes {
+		p.waitForStdout("is ready")
+	}
+	node := c.processes[2]
+	replace := func(name, text, logged string) {
+		before := strings.Count(node.stderr.String(), logged)
+		own.write(name, text)
+		node.signal(syscall.SIGHUP)
+		node.waitForOutput(&node.stderr, logged, before+1)
+	}
+	status := func(flags ...string) result {
+		return semanode(t, append([]string{"status", "--endpoints", strings.Join(c.grpc, ","), "--tls-ca", d.path("ca.pem"),
+			"--tls-cert", d.path("operator.pem"), "--tls-key", d.path("operator-key.pem")}, flags...)...)
+	}
+	wantWarnings := func(want int, r result) {
+		t.Helper()
+		if got := strings.Count(r.stderr, tlsFilesRejected); got != want || r.code != exitOK {
+			t.Errorf("got %d warnings, want %d and exit code 0: %+v", got, want, r)
+		}
+	}
+	for _, name := range files {
+		replace(name, "damaged", "failed to reload TLS files")
+		wantWarnings(1, status())
+		replace(name, d.read(name), "TLS files are valid again")
+		wantWarnings(0, status())
+	}
+	testutil.Until(t, "the cluster tolerates a fault", func() bool { return status("--fault-tolerant").code == exitOK })
+	replace("peer.pem", "damaged", "failed to reload TLS files")
+	wantWarnings(1, status("--fault-tolerant"))
 }

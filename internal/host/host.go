@@ -38,6 +38,8 @@ type Host struct {
 	SchedulerDelay func() time.Duration
 	// Dedicated is true if the process runs no application, so that all of its load is Sema's own.
 	Dedicated bool
+	// TLSFilesRejected, if set, reports whether the node's TLS files are unreadable or invalid. It must not block.
+	TLSFilesRejected func() bool
 	// WrapTransport, if set, wraps raft's transport.
 	WrapTransport func(raft.Transport) raft.Transport
 	// BeforeReadLog is called by raft's goroutines before they read an entry of the log. It may

@@ -64,10 +64,11 @@ type Config struct {
 // Files holds certificates and reloads them when their files change. It is safe for concurrent use.
 // One goroutine watches the files until Close is called.
 type Files struct {
-	cfg     Config
-	current atomic.Pointer[material]
-	cancel  context.CancelFunc
-	wg      sync.WaitGroup
+	cfg      Config
+	current  atomic.Pointer[material]
+	rejected atomic.Bool // not guarded by mu, which a stalled disk can hold
+	cancel   context.CancelFunc
+	wg       sync.WaitGroup
 
 	mu            sync.Mutex // held while the files are read; guards the fields below
 	lastError     string     // the last logged error; empty if the files are valid
@@ -128,6 +129,7 @@ func (f *Files) Reload() error {
 		return nil
 	}
 	m, err := files.check(f.cfg, now)
+	f.rejected.Store(err != nil)
 	switch {
 	case err != nil:
 		if text := err.Error(); text != f.lastError {
@@ -146,6 +148,10 @@ func (f *Files) Reload() error {
 	f.warnOfExpiry(current, now)
 	return err
 }
+
+// Rejected reports whether the latest reload failed, so that the previous files are still in use and
+// [Open] would fail. It does not read the files.
+func (f *Files) Rejected() bool { return f.rejected.Load() }
 
 func (f *Files) use(m *material) {
 	f.current.Store(m)

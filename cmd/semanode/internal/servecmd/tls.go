@@ -3,6 +3,7 @@ package servecmd
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
@@ -74,8 +75,12 @@ func (t *serveTLS) apply(cfg *cluster.Config, logger hclog.Logger) error {
 	case t.peerCert != "" || t.peerKey != "":
 		errs = append(errs, exit.Usagef("--peer-tls-cert and --peer-tls-key require --peer-tls-ca"))
 	}
+	cfg.Host.TLSFilesRejected = t.rejected
 	return errors.Join(errs...)
 }
+
+// rejected reports whether the files of either port failed to reload.
+func (t *serveTLS) rejected() bool { return slices.ContainsFunc(t.open, (*tlsfiles.Files).Rejected) }
 
 // close stops watching the files.
 func (t *serveTLS) close() {
