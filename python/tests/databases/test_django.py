@@ -115,10 +115,26 @@ def test_migration_creates_keeps_and_adopts_table(database: Database, acquire: A
     call_command("check", "semanode", databases=["default"], fail_level="WARNING")
 
 
-def test_migration_obeys_router(database: Database) -> None:
+def test_table_is_created_and_kept_without_migrations(database: Database, acquire: Acquire) -> None:
     database.execute("DROP TABLE sema_fence")
-    with override_settings(DATABASE_ROUTERS=[ReplicaRouter()]):
-        call_command("migrate", "semanode", database="other")
+    old, new, upper = acquire("a"), acquire("a"), acquire("A")
+    try:
+        with override_settings(MIGRATION_MODULES={"semanode": None}):
+            for lock in (new, upper):
+                call_command("migrate", run_syncdb=True)
+                commit_token(lock)
+        with pytest.raises(StaleToken):
+            commit_token(old)
+        assert database.tokens() == {"a": new.token, "A": upper.token}
+    finally:
+        database.execute("DROP TABLE IF EXISTS sema_fence")
+
+
+@pytest.mark.parametrize("modules", [{}, {"semanode": None}], ids=["migrations", "no-migrations"])
+def test_migration_obeys_router(database: Database, modules: dict[str, None]) -> None:
+    database.execute("DROP TABLE sema_fence")
+    with override_settings(DATABASE_ROUTERS=[ReplicaRouter()], MIGRATION_MODULES=modules):
+        call_command("migrate", database="other", run_syncdb=True)
     assert "sema_fence" not in connections["other"].introspection.table_names()
 
 
