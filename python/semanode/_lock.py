@@ -135,7 +135,8 @@ class Lock:
         """Record that the work is committed. The end of the block, or `release`, then logs a loss instead of raising it.
 
         Call this after the last commit, so that a caller that retries on `LockLost` does not repeat the work. It never
-        blocks, and applies only to the innermost block of a reentrant lock. Raises `NotHeld` after the release.
+        blocks, and applies only to the innermost block of a reentrant lock. Raises `NotHeld` after the release, and
+        in an executor's thread, which could outlive the block: call it in the block, after `future.result()`.
 
         `check`, `to_thread` and token checks still raise. A loss also still cancels an `async with` block, which then
         raises `LockLost`, so await nothing between this call and the end of the block.
@@ -143,7 +144,17 @@ class Lock:
         if _caller.outlived(self):  # the object is shared, and any entry is that of its next holder
             raise NotHeld("the lock was released after this thread or task had started under it", name=self.name)
         runs_under_lock = bool(self._in_context())  # any other caller may have left its own block already
-        self._entry_to_end(blocks=runs_under_lock).done = True
+        try:
+            entry = self._entry_to_end(blocks=runs_under_lock)
+        except NotHeld:
+            if not self._entries:
+                raise
+            raise NotHeld(
+                "cannot mark the work as done, because another thread or task holds the lock: call mark_done() in "
+                "the lock's block. If an executor does the work, call it after future.result()",
+                name=self.name,
+            ) from None
+        entry.done = True
 
     @property
     def lost(self) -> LossEvent:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import contextvars
 from collections.abc import Callable
-from contextlib import suppress
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
 from functools import partial
 
 import pytest
@@ -90,6 +91,42 @@ async def test_thread_marks_block_that_started_it(lock: Lock, lose: Lose) -> Non
         lose()
 
 
+async def test_loss_interrupts_wait_for_marked_thread(lock: Lock, lose: Lose) -> None:
+    def commit() -> None:
+        lose()
+        lock.mark_done()
+
+    with pytest.raises(LockLost):
+        async with lock:
+            await lock.to_thread(commit)
+
+
+async def test_thread_that_takes_lock_itself_succeeds(lock: Lock, lose: Lose) -> None:
+    def commit() -> None:
+        with lock:
+            lose()
+            lock.mark_done()
+
+    await asyncio.to_thread(commit)
+
+
+@pytest.mark.parametrize("holders", [1, 2])
+def test_error_in_executor_names_fix(fake: FakeCluster, holders: int) -> None:
+    lock = fake.client().lock("a", permits=holders)
+    with ThreadPoolExecutor() as executor, ExitStack() as blocks:
+        for _ in range(holders):
+            blocks.enter_context(lock)
+        future = executor.submit(contextvars.Context().run, lock.mark_done)  # some Pythons inherit the context
+        with pytest.raises(NotHeld, match=r"in the lock's block.*after future\.result\(\)"):
+            future.result()
+
+
+def test_block_marks_work_of_executor(lock: Lock, lose: Lose) -> None:
+    with ThreadPoolExecutor() as executor, lock:
+        executor.submit(lose).result()
+        lock.mark_done()
+
+
 def test_mark_does_not_apply_to_enclosing_block(lock: Lock, lose: Lose) -> None:
     with pytest.raises(LockLost), lock:
         with lock:
@@ -101,7 +138,7 @@ def test_earlier_holder_cannot_mark_next_one(lock: Lock, lose: Lose) -> None:
     with lock:
         lock.mark_done()
         earlier = contextvars.copy_context()
-    with pytest.raises(NotHeld):
+    with pytest.raises(NotHeld, match="the lock is not held"):
         lock.mark_done()
     with pytest.raises(LockLost), lock:
         with pytest.raises(NotHeld):
