@@ -34,7 +34,7 @@ def fenced_atomic(
 
     The check protects one database, but a router can send queries elsewhere, for example to a replica that lags. In the
     block, a query to another database therefore raises `InvalidRequest`. This covers the ORM, and a cursor's `execute`
-    and `executemany`, in the calling thread.
+    and `executemany`, in the calling thread. The check clears no query cache, so read with `select_for_update()`.
 
     Args:
         lock: A held lock, all of whose names are exclusive.

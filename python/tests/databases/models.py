@@ -22,6 +22,20 @@ def django_model() -> Any:
 
 
 @cache
+def django_entry_model() -> Any:
+    """Return a model with a foreign key to the account. It has no table."""
+    from django.db import models
+
+    class Entry(models.Model):
+        account = models.ForeignKey(django_model(), models.DO_NOTHING)
+
+        class Meta:
+            app_label = "bank"
+
+    return Entry
+
+
+@cache
 def sqlalchemy_model() -> Any:
     from sqlalchemy import Column, Integer, orm
 

@@ -10,14 +10,14 @@ from typing import Any
 
 import pytest
 from databases.drivers import django_database, engine_options
-from databases.harness import POSTGRES, SERVERS, SQLITE, Database, overlap
-from databases.models import django_model, sqlalchemy_model
+from databases.harness import MYSQL, POSTGRES, SERVERS, SQLITE, Database, overlap
+from databases.models import django_entry_model, django_model, sqlalchemy_model
 
 from semanode import Lock, StaleToken, fence
 from semanode.testing import FakeCluster
 
 PAGE = Path(__file__).parents[3] / "docs/guides/fencing-python.md"
-DJANGO, SQLALCHEMY, BIND, MODEL, MYSQL_MODEL = re.findall(
+DJANGO, ROUTER, SQLALCHEMY, BIND, MODEL, MYSQL_MODEL = re.findall(
     r"^```python\n(.*?)^```", PAGE.read_text("utf-8"), re.M | re.S
 )
 
@@ -53,6 +53,25 @@ def check_deposit(database: Database, deposit: Callable[[int, int], None]) -> No
 def test_django_deposit_is_fenced(database: Database, fake: FakeCluster) -> None:
     with django_database(database):
         check_deposit(database, run(DJANGO, client=fake.client(), Account=django_model())["deposit"])
+
+
+def test_router_keeps_implicit_queries_on_fenced_database(database: Database, acquire: Callable[..., Lock]) -> None:
+    from django.test import override_settings
+
+    from semanode.django import fenced_atomic
+
+    router = run(ROUTER.replace('"replica"', '"other"'))["ReplicaRouter"]()
+    with django_database(database), django_database(database, "other"), override_settings(DATABASE_ROUTERS=[router]):
+        first, second = django_model().objects.order_by("id")
+        assert first._state.db == "other"
+        with fenced_atomic(acquire("a")):
+            first.balance = 10
+            first.save()
+            entry = django_entry_model()(account_id=1)
+            assert entry.account.balance == 10
+            entry.account = second
+            entry.full_clean()
+            second.refresh_from_db()
 
 
 def test_sqlalchemy_deposit_is_fenced_and_survives_late_loss(
@@ -117,27 +136,39 @@ def test_bind_of_flask_model_is_fenced(database: Database, acquire: Callable[...
     assert database.balances() == [11, 0]
 
 
+@pytest.mark.parametrize(
+    "convention",
+    [None, {"pk": "pk_%(table_name)s", "ck": "ck_%(table_name)s_%(constraint_name)s"}],
+    ids=["default", "naming-convention"],
+)
 def test_model_keeps_table_in_alembic_and_can_create_it(
-    database: Database, engine: Any, acquire: Callable[..., Lock]
+    database: Database, engine: Any, acquire: Callable[..., Lock], convention: dict[str, str] | None
 ) -> None:
     from alembic.autogenerate import compare_metadata
     from alembic.migration import MigrationContext
-    from sqlalchemy import orm
+    from sqlalchemy import MetaData, inspect, orm
+
+    def check_names() -> list[str | None]:
+        return [check["name"] for check in inspect(engine).get_check_constraints("sema_fence")]
 
     def changes() -> list[Any]:
         with engine.connect() as connection:
             context = MigrationContext.configure(connection, opts={"include_name": lambda name, *_: name != "account"})
             return compare_metadata(context, base.metadata)
 
-    base = orm.declarative_base()
+    base = orm.declarative_base(metadata=MetaData(naming_convention=convention))
     assert [change[0] for change in changes()] == ["remove_table"]
     run(MODEL if database.server in (POSTGRES, SQLITE) else MYSQL_MODEL, Base=base)
     assert changes() == []
 
     lock = acquire("a")
+    existing_names = check_names()
     database.execute("DROP TABLE sema_fence")
     try:
         base.metadata.create_all(engine)
+        assert changes() == []
+        if database.server in (POSTGRES, MYSQL):  # an optional plugin of Alembic compares the names
+            assert check_names() == existing_names
         with engine.begin() as connection:
             fence.advance(connection, lock)
         assert database.tokens() == {"a": lock.token}
