@@ -19,7 +19,7 @@ export function evaluate(body, variables) {
 }
 
 /** Returns the calls in a layer's row of the guide. `variables.db` is the layer's pool. */
-function documentedCalls(title, variables) {
+export function documentedCalls(title, variables) {
   const row = guide.split("\n").find((line) => line.startsWith(`| ${title} |`));
   const [, transactionCode, , runCode] = row.split("`");
   const transaction = (work) => evaluate(`return ${transactionCode}`, { ...variables, work });
@@ -101,7 +101,7 @@ const cases = {
 
   async "names the schema if the table is missing"({ db, lock, fenced }) {
     await db.rows("DROP TABLE sema_fence");
-    await assert.rejects(fenced(lock), invalid(/fence\.postgresSchema/));
+    await assert.rejects(fenced(lock), invalid(/search_path.*one table.*fence\.postgresSchema/));
   },
 
   async "limits the idle time"({ lock, fenced }) {

@@ -50,7 +50,7 @@ export function isStatementFunction(tx: unknown): tx is StatementFunction {
 /** Returns the driver of a connection, or throws if `tx` is not a single connection of a supported driver. */
 export function identify(tx: unknown): Target {
   const object = Object(tx);
-  if (hasMethods(object, "getConnection")) throw poolError("pool.getConnection()");
+  if (hasMethods(object, "getConnection", "query")) throw poolError("pool.getConnection()");
   if (hasMethods(object, "connect") && "totalCount" in object) throw poolError("pool.connect()");
   if (hasMethods(object, "query", "escapeIdentifier", "on")) return { driver: "pg", client: object };
   if (isMysqlCallbackConnection(object)) return { driver: "mysql2", connection: object.promise() };

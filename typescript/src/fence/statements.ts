@@ -37,7 +37,7 @@ async function prepare(run: StatementFunction): Promise<bigint> {
     if (await isMysql(run)) throw mysqlUnsupported(error);
     throw error;
   }
-  if (value === NO_TABLE) throw missingTable("postgresSchema");
+  if (value === NO_TABLE) throw missingTable("search_path", "postgresSchema");
   return integer(value);
 }
 
@@ -82,7 +82,8 @@ async function isMysql(run: StatementFunction): Promise<boolean> {
 function mysqlUnsupported(cause: unknown): InvalidRequestError {
   return new InvalidRequestError(
     "fence.advance accepts a function only for PostgreSQL. In MySQL and MariaDB, it needs the connection's status to " +
-      "detect a missing transaction: pass the mysql2 connection that runs the transaction",
+      "detect a missing transaction: pass the mysql2 connection that runs the transaction " +
+      "(docs/guides/fencing-typescript.md#mysql-and-mariadb)",
     { cause },
   );
 }
