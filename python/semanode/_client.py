@@ -216,7 +216,11 @@ class Client:
         return decorator
 
     def get(self, name: str, *, line: int = 0) -> Answer[Semaphore]:
-        """Return the holders and reservations of a lock, and the first `line` waiters in its queue."""
+        """Return the holders and reservations of a lock, and the first `line` waiters in its queue.
+
+        A crashed holder stays in `holders` for up to 24 hours, marked `expired`. Use `free` to check whether the lock
+        is available.
+        """
         return Answer(partial(self._session().backend.get, _arguments.text("name", name), line))
 
     def list(self, prefix: str = "", *, line: int = 0) -> Stream[Semaphore]:

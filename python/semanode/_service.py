@@ -1,4 +1,4 @@
-"""The interface of the specification, so that programs written for it run against Sema."""
+"""The low-level interface: acquire, touch and release calls that identify a semaphore by its name."""
 
 from __future__ import annotations
 
@@ -134,11 +134,11 @@ class SemaphoreService:
 
         Args:
             status_enum: The program's own copy of `SemaphoreStatusEnu`, if it compares members with `is`.
-            give_up_after_timeout: Make `isolate_work_async` raise `LockHeld` after waiting for its `timeout`, as the
-                specification describes. By default `timeout` is only the TTL, and the wait has no limit.
+            give_up_after_timeout: Make `isolate_work_async` raise `LockHeld` after waiting for its `timeout`.
+                By default `timeout` is only the TTL, and the wait has no limit.
         """
         self.client = Client(endpoints, ca=ca, cert=cert, key=key, token=token, token_file=token_file, backend=backend)
-        """The underlying client, for features that the specification lacks."""
+        """The underlying client, for features that this class lacks."""
         self._status_enum = status_enum
         self._give_up = give_up_after_timeout
         self._own_by_process: dict[_process.Process, dict[str, _Own]] = {}
@@ -231,7 +231,11 @@ class SemaphoreService:
         self._forget(name, own.identity)
 
     async def get_semaphore_async(self, name: str) -> SemaphoreInfo | None:
-        """Return the holder of a semaphore, or the multi-lock that has reserved it, or None if it is free."""
+        """Return the holder of a semaphore, or the multi-lock that has reserved it, or None if there is neither.
+
+        The holder may have expired up to 24 hours ago. To check whether the semaphore is available, use `free` in the
+        result of `client.get`.
+        """
         semaphore = await self.client.get(name)
         own = self._own.get(name)
         for hold in semaphore.holders:

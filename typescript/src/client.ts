@@ -115,7 +115,10 @@ export class Client implements AsyncDisposable {
     }
   }
 
-  /** Returns the holders and waiters of a lock. A free lock has none. */
+  /**
+   * Returns the holders and waiters of a lock. A crashed holder stays in `holders` for up to 24 hours, marked `expired`.
+   * Use `free` to check whether the lock is available.
+   */
   async get(name: string, options: ReadOptions = {}): Promise<LockState> {
     return await this.#reads.get(name, options);
   }
