@@ -318,7 +318,7 @@ tests:
               summary: "sema is overloaded and rejects 0.10 requests per second."
               runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaoverloaded
 
-  - name: SemaErrors fires above 1% for five minutes, ignoring busy locks, forwarded requests and waits
+  - name: SemaErrors fires above 1% for five minutes, ignoring busy locks, forwarded requests and interrupted waits
     interval: 15s
     input_series:
       - {series: 'sema_calls_total{job="sema", instance="a", from="client", method="Acquire", code="OK"}', values: 0+980x80}
@@ -331,6 +331,10 @@ tests:
       - {series: 'sema_calls_total{job="sema", instance="a", from="peer", method="Get", code="NOT_LEADER"}', values: 0+500x80}
       - {series: 'sema_calls_total{job="sema", instance="a", from="client", method="Wait", code="OK"}', values: 0+500x80}
       - {series: 'sema_calls_total{job="sema", instance="a", from="client", method="Wait", code="DEADLINE_EXCEEDED"}', values: 0+500x80}
+      - {series: 'sema_calls_total{job="sema", instance="a", from="client", method="Wait", code="OUTCOME_UNKNOWN"}', values: 0+500x80}
+      - {series: 'sema_calls_total{job="sema", instance="a", from="client", method="Wait", code="UNKNOWN"}', values: 0+500x80}
+      - {series: 'sema_calls_total{job="sema", instance="a", from="client", method="Wait", code="CANCELED"}', values: 0+500x80}
+      - {series: 'sema_calls_total{job="sema", instance="a", from="client", method="Wait", code="ATTEMPT_FINISHED"}', values: 0+500x80}
       - {series: 'sema_calls_total{job="sema-b", instance="a", from="client", method="Acquire", code="OK"}', values: 0+1000x80}
     alert_rule_test:
       - {alertname: SemaErrors, eval_time: 5m10s, exp_alerts: []}
@@ -356,6 +360,22 @@ tests:
           - exp_labels: {job: sema, method: Touch, severity: warning}
             exp_annotations:
               summary: "More than 1% of Touch requests are failing."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaerrors
+
+  - name: SemaErrors counts waits that the cluster cannot serve
+    interval: 15s
+    input_series:
+      - {series: 'sema_calls_total{job="sema", instance="a", from="client", method="Wait", code="OK"}', values: 0+988x80}
+      - {series: 'sema_calls_total{job="sema", instance="a", from="client", method="Wait", code="INTERNAL"}', values: 0+4x80}
+      - {series: 'sema_calls_total{job="sema", instance="a", from="client", method="Wait", code="NOT_LEADER"}', values: 0+4x80}
+      - {series: 'sema_calls_total{job="sema", instance="a", from="client", method="Wait", code="UNAVAILABLE"}', values: 0+4x80}
+    alert_rule_test:
+      - alertname: SemaErrors
+        eval_time: 5m15s
+        exp_alerts:
+          - exp_labels: {job: sema, method: Wait, severity: warning}
+            exp_annotations:
+              summary: "More than 1% of Wait requests are failing."
               runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaerrors
 
   - name: SemaOverdueGrowing fires above ten locks after 30 minutes

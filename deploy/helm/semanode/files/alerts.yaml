@@ -88,9 +88,10 @@ groups:
           summary: "{{ $labels.job }} is overloaded and rejects {{ $value | printf \"%.2f\" }} requests per second."
           runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaoverloaded
       - alert: SemaErrors
+        # A Wait also ends with the second group of codes when it times out, or when its client continues it with a new request.
         expr: |
-          sum by (namespace, job, method) (rate(sema_calls_total{job=~"sema(-.+)?", from=~"client|process", code=~"INTERNAL|UNKNOWN|OUTCOME_UNKNOWN|NOT_LEADER|UNAVAILABLE"}[5m])
-              or rate(sema_calls_total{job=~"sema(-.+)?", from=~"client|process", code="DEADLINE_EXCEEDED", method!="Wait"}[5m]))
+          sum by (namespace, job, method) (rate(sema_calls_total{job=~"sema(-.+)?", from=~"client|process", code=~"INTERNAL|NOT_LEADER|UNAVAILABLE"}[5m])
+              or rate(sema_calls_total{job=~"sema(-.+)?", from=~"client|process", code=~"DEADLINE_EXCEEDED|OUTCOME_UNKNOWN|UNKNOWN", method!="Wait"}[5m]))
             / sum by (namespace, job, method) (rate(sema_calls_total{job=~"sema(-.+)?", from=~"client|process"}[5m])) > 0.01
         for: 5m
         labels:
