@@ -47,10 +47,7 @@ func TestConformance(t *testing.T) {
 		t.Skip("no driver selected: pass -drivers=all, or see README.md")
 	}
 	t.Logf("-seed=%d", *seed)
-	node := *semanode
-	if node == "" {
-		node = build(t, "../cmd/semanode")
-	}
+	node := nodeExecutable(t)
 	drivers := selectDrivers(t, node)
 	t.Run("Generated", func(t *testing.T) { testGenerated(t, node, drivers) }) // alone, so that it can judge most cases
 	for _, sc := range slices.Concat(recoveryScenarios(), scenarios) {
@@ -61,6 +58,14 @@ func TestConformance(t *testing.T) {
 			})
 		}
 	}
+}
+
+// nodeExecutable returns the executable that the flags name, or builds one.
+func nodeExecutable(t *testing.T) string {
+	if *semanode != "" {
+		return *semanode
+	}
+	return build(t, "../cmd/semanode")
 }
 
 // selectDrivers returns the drivers that the flags name, and builds or installs their clients.

@@ -11,6 +11,15 @@ import (
 	"strings"
 )
 
+// MetricsAddrs returns the addresses at which the nodes serve their metrics. It requires [Config.Metrics].
+func (c *Cluster) MetricsAddrs() []string {
+	var addrs []string
+	for _, n := range c.nodes {
+		addrs = append(addrs, n.metricsAddr)
+	}
+	return addrs
+}
+
 // Commands returns how many commands the nodes have proposed to the log. It requires [Config.Metrics].
 func (c *Cluster) Commands(ctx context.Context) (total float64, err error) {
 	for _, n := range c.nodes {
