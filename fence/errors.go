@@ -31,8 +31,8 @@ type StaleError struct {
 
 func (e *StaleError) Error() string {
 	return fmt.Sprintf("fence: stale token %d for %q: the database has token %d. Another client has since acquired the lock: "+
-		"roll back, and acquire it again. Or the cluster was re-created, as by a restart of \"semanode dev\", and its tokens "+
-		"began at 1 again: start its nodes with --clock-tokens (see docs/guides/fencing.md#clock-tokens)", e.Token, e.Name, e.StoredToken)
+		"roll back, and acquire it again. If new tokens are also rejected, see docs/troubleshooting.md#stale-tokens",
+		e.Token, e.Name, e.StoredToken)
 }
 
 // Is reports whether target is [ErrStale].
@@ -79,9 +79,12 @@ func staleError(resource string, incoming, kept list) error {
 	return fmt.Errorf("%w (resource %q, token %d, highest seen %d)", ErrStale, resource, incoming[0], kept[0])
 }
 
-// missingTableError names the constant that creates the table.
-func missingTableError(schema string, err error) error {
-	return fmt.Errorf("fence: the table sema_fence does not exist: create it by running the statement fence.%s: %w", schema, err)
+// missingTableError names the connection setting that locates a table, and then the constant that creates it. The
+// setting comes first because a second table would accept stale tokens.
+func missingTableError(table, setting, schema string, err error) error {
+	return fmt.Errorf("fence: the table %s does not exist in the connection's %s: correct that setting if the table is "+
+		"elsewhere, because all writers must use one table. Otherwise, create it by running the statement fence.%s: %w",
+		table, setting, schema, err)
 }
 
 func checkFailedError(name string, err error) error {

@@ -125,7 +125,7 @@ func toHex(name string) string { return hex.EncodeToString([]byte(name)) }
 func mysqlError(name string, err error) error {
 	switch {
 	case hasMySQLNumber(err, mysqlNoSuchTable):
-		return missingTableError("MySQLSchema", err)
+		return missingTableError("sema_fence", "database", "MySQLSchema", err)
 	case hasMySQLNumber(err, mysqlLockWaitTimeout):
 		return fmt.Errorf("fence: timed out waiting for the row of %q, probably because an earlier holder is paused "+
 			"in its transaction: roll back and retry, or end that holder's database session: %w", name, err)

@@ -14,7 +14,7 @@ import (
 
 // Schema creates the PostgreSQL table used by [AdvanceLock], [Advance] and [Postgres], with one row per
 // resource that stores the highest token seen. It is idempotent. Deleting a row makes stale tokens valid
-// again, so delete only the rows of resources that will never be written again.
+// again, so follow docs/guides/fencing.md#pruning. The search_path of every writer must lead to the same table.
 const Schema = `CREATE TABLE IF NOT EXISTS sema_fence (
 	resource text   PRIMARY KEY,
 	token    bigint NOT NULL CHECK (token > 0)
@@ -127,20 +127,28 @@ func advancePostgres(ctx context.Context, tx postgresTx, names []string, token u
 	return nil
 }
 
-// postgresError wraps an error of the driver, or reports its cause if that is a mistake of the caller.
-func postgresError(name string, err error) error {
-	const (
-		noActiveTransaction = "25P01"
-		undefinedTable      = "42P01"
-	)
+// SQLSTATE codes of PostgreSQL.
+const (
+	noActiveTransaction = "25P01"
+	undefinedTable      = "42P01"
+)
+
+// sqlState returns the SQLSTATE of a driver's error, or "" if it has none.
+func sqlState(err error) string {
 	var coded interface{ SQLState() string }
 	if errors.As(err, &coded) {
-		switch coded.SQLState() {
-		case noActiveTransaction:
-			return noTransactionError("a pool, or a connection outside a transaction")
-		case undefinedTable:
-			return missingTableError("Schema", err)
-		}
+		return coded.SQLState()
+	}
+	return ""
+}
+
+// postgresError wraps an error of the driver, or reports its cause if that is a mistake of the caller.
+func postgresError(name string, err error) error {
+	switch sqlState(err) {
+	case noActiveTransaction:
+		return noTransactionError("a pool, or a connection outside a transaction")
+	case undefinedTable:
+		return missingTableError("sema_fence", "search_path", "Schema", err)
 	}
 	return checkFailedError(name, err)
 }
@@ -197,6 +205,9 @@ func checkRow(resource string, token uint64) error {
 
 func advanceRow(ctx context.Context, db execer, resource string, token uint64) error {
 	rows, err := exec(ctx, db, advance, resource, int64(token))
+	if sqlState(err) == undefinedTable {
+		return postgresError(resource, err)
+	}
 	if err != nil {
 		return fmt.Errorf("fence: advance %q to %d: %w", resource, token, err)
 	}

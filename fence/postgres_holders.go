@@ -133,12 +133,18 @@ func (p Postgres) isCurrent(ctx context.Context, resource string, number uint64)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return false, nil
+	case sqlState(err) == undefinedTable:
+		return false, missingHoldersError(err)
 	case err != nil:
-		return false, fmt.Errorf("fence: look up holder %d of %q (HoldersSchema creates the table): %w", number, resource, err)
+		return false, fmt.Errorf("fence: look up holder %d of %q: %w", number, resource, err)
 	case beside == 0:
 		return false, formerHolderError(resource, number)
 	}
 	return true, nil
+}
+
+func missingHoldersError(err error) error {
+	return missingTableError("sema_fence_holder", "search_path", "HoldersSchema", err)
 }
 
 func formerHolderError(resource string, number uint64) error {
@@ -161,8 +167,11 @@ func Enter(ctx context.Context, tx *sql.Tx, resource, fence string) error {
 		return err
 	}
 	rows, err := exec(ctx, tx, enter, resource, int64(incoming[0]))
+	if sqlState(err) == undefinedTable {
+		return missingHoldersError(err)
+	}
 	if err != nil {
-		return fmt.Errorf("fence: enter %q as holder %d (HoldersSchema creates the table): %w", resource, incoming[0], err)
+		return fmt.Errorf("fence: enter %q as holder %d: %w", resource, incoming[0], err)
 	}
 	if rows > 0 {
 		return nil

@@ -117,10 +117,10 @@ func TestAdvanceLockReportsBothTokens(t *testing.T) {
 		if !errors.As(err, &stale) || *stale != (fence.StaleError{Name: "b", Token: 3, StoredToken: 41}) {
 			t.Fatalf("got %#v", err)
 		}
-		wantMessage(t, err, `token 3 for "b"`, "has token 41", "Another client", "semanode dev", "--clock-tokens")
+		wantMessage(t, err, `token 3 for "b"`, "has token 41", "Another client", "docs/troubleshooting.md#stale-tokens")
 		wantNumber(t, db, "SELECT count(*) FROM sema_fence", 1)
 
-		db.must("DELETE FROM sema_fence")
+		db.must(inlineStatement(t, "docs/troubleshooting.md", "Stale tokens", "DELETE"))
 		wantErr(t, "after the reset", db.commitToken(lockOf(3, "c", "b", "a")), nil)
 		wantNumber(t, db, "SELECT count(*) FROM sema_fence WHERE token = 3", 3)
 	})
@@ -129,12 +129,39 @@ func TestAdvanceLockReportsBothTokens(t *testing.T) {
 func TestAdvanceLockNeedsTable(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, db database) {
 		db.must("DROP TABLE sema_fence")
-		schema := "fence.Schema"
+		setting, schema := "search_path", "fence.Schema"
 		if db.mysql {
-			schema = "fence.MySQLSchema"
+			setting, schema = "database", "fence.MySQLSchema"
 		}
-		wantMessage(t, db.commitToken(lockOf(5)), "does not exist", schema)
+		wantMessage(t, db.commitToken(lockOf(5)), "does not exist in the connection's "+setting, "one table", schema)
 	})
+}
+
+// Every check names search_path, and rejects a stale token once that is corrected.
+func TestTableInAnotherSchema(t *testing.T) {
+	db := openForHolders(t)
+	db.commit(db.enters("6"))
+	db.must("ALTER SCHEMA public RENAME TO shop")
+	corrected := db
+	corrected.DB = connect(t, "pgx", db.dsn+" search_path=shop")
+
+	ctx := t.Context()
+	for name, checkStale := range map[string]func(database) error{
+		"AdvanceLock":           func(db database) error { return db.commitToken(lockOf(5, "report")) },
+		"Postgres.Advance":      func(db database) error { return fence.Postgres{DB: db.DB}.Advance(ctx, "report", 5) },
+		"Postgres.AdvanceFence": func(db database) error { return fence.Postgres{DB: db.DB}.AdvanceFence(ctx, "report", "5") },
+		"Advance": func(db database) error {
+			return db.transact(func(tx *sql.Tx) error { return fence.Advance(ctx, tx, "report", 5) })
+		},
+		"Enter": func(db database) error {
+			return db.transact(func(tx *sql.Tx) error { return fence.Enter(ctx, tx, "report", "5") })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			wantMessage(t, checkStale(db), "search_path", "one table")
+			wantErr(t, "with the right search_path", checkStale(corrected), fence.ErrStale)
+		})
+	}
 }
 
 func TestAdvanceLockNeedsOpenTransaction(t *testing.T) {

@@ -65,6 +65,18 @@ func statement(t *testing.T, text string) string {
 	return ""
 }
 
+// inlineStatement returns the first code span in a section of a page that starts with the keyword.
+func inlineStatement(t *testing.T, page, heading, keyword string) string {
+	t.Helper()
+	_, rest, _ := strings.Cut(readPage(t, page), "# "+heading+"\n")
+	section, _, _ := strings.Cut(rest, "\n#")
+	match := regexp.MustCompile("`(" + keyword + " [^`]+)`").FindStringSubmatch(section)
+	if match == nil {
+		t.Fatalf("%s has no %s statement under %q", page, keyword, heading)
+	}
+	return match[1]
+}
+
 // A style is a way in which drivers pass parameters. It returns the query and the arguments that reach the server.
 type style func(query string, args ...any) (string, []any)
 

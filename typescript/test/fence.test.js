@@ -61,15 +61,15 @@ const sharedCases = {
     assert.deepEqual(await db.tokens(), { [name]: second.token });
   },
 
-  async "rejects a stale token with both tokens and both causes"({ db, name }) {
+  async "rejects a stale token with both tokens and a link to the causes"({ db, name }) {
     const stale = await acquire(name);
     const current = await takeOver(stale);
     await commitToken(db, current);
     const error = await update(db, stale, { 1: 5 }).then(assert.fail, (error) => error);
     assert.ok(error instanceof StaleTokenError && error instanceof LockLostError, error);
     assert.deepEqual({ ...error }, { lockName: name, token: stale.token, storedToken: current.token });
-    assert.match(error.message, new RegExp(`^token ${stale.token} of lock "${name}" .* has token ${current.token}:`));
-    assert.match(error.message, /another client.*semanode dev.*--clock-tokens.*empty sema_fence/);
+    assert.match(error.message, new RegExp(`^token ${stale.token} of lock "${name}" .* has token ${current.token}\\.`));
+    assert.match(error.message, /Another client.*docs\/troubleshooting\.md#stale-tokens$/);
     assert.equal(error.toJSON().storedToken, String(current.token));
     assert.equal(await db.balance(1), 0);
     assert.deepEqual(await db.tokens(), { [name]: current.token });
@@ -228,6 +228,7 @@ const sharedCases = {
     await db.rows("DROP TABLE sema_fence");
     const error = await commitToken(db, await acquire(name)).then(assert.fail, (error) => error);
     assert.ok(error instanceof InvalidRequestError, error);
+    assert.match(error.message, server.isPostgres ? /search_path.*one table.*create/ : /database.*one table.*create/);
     assert.match(error.message, server.isPostgres ? /fence\.postgresSchema/ : /fence\.mysqlSchema/);
     assert.match(error.cause.message, /sema_fence/);
   },

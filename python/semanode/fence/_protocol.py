@@ -113,7 +113,7 @@ async def check_postgres(tx: Transaction, claim: Claim) -> None:
             advanced = await tx.query(_PG_ADVANCE, name, claim.token)
         except Exception as error:
             if _has_code(error, _PG_NO_TABLE):
-                raise _missing_table("POSTGRES_SCHEMA") from error
+                raise _missing_table("search_path", "POSTGRES_SCHEMA") from error
             raise
         if not advanced:
             [(stored_token,)] = await tx.query(_PG_READ_TOKEN, name)
@@ -157,7 +157,7 @@ async def _lock_mysql_row(tx: Transaction, name: str, token: int) -> int:
         [(stored_token, version)] = await tx.query(_MYSQL_READ_LATEST, name.encode().hex())
     except Exception as error:
         if _has_code(error, _MYSQL_NO_TABLE):
-            raise _missing_table("MYSQL_SCHEMA") from error
+            raise _missing_table("database", "MYSQL_SCHEMA") from error
         if _has_code(error, _MYSQL_LOCK_WAIT_TIMEOUT):
             raise SemaError(
                 "the token check timed out waiting for its row in sema_fence, probably because an earlier holder is "
@@ -185,7 +185,7 @@ async def check_sqlite(tx: Transaction, in_transaction: Callable[[], bool], clai
         await tx.query(_SQLITE_BEGIN_WRITING)  # by default, sqlite3 sends BEGIN only before the first write
     except Exception as error:
         if _has_code(error, "no such table: sema_fence"):
-            raise _missing_table("SQLITE_SCHEMA") from error
+            raise _missing_table("database", "SQLITE_SCHEMA") from error
         raise
     if not in_transaction():
         raise _no_transaction(tx)
@@ -226,18 +226,19 @@ def _no_transaction(tx: Transaction) -> InvalidRequest:
     return InvalidRequest(f"{text}: {tx.how_to_begin}")
 
 
-def _missing_table(schema: str) -> InvalidRequest:
+def _missing_table(setting: str, schema: str) -> InvalidRequest:
     return InvalidRequest(
-        f"the table sema_fence does not exist: create it by executing semanode.fence.{schema} once. In Django, add "
-        '"semanode.django" to INSTALLED_APPS and migrate'
+        f"the table sema_fence does not exist in the connection's {setting}: correct that setting if the table is "
+        "elsewhere, because all writers must use one table. Otherwise, create it by executing "
+        f'semanode.fence.{schema}, or in Django, add "semanode.django" to INSTALLED_APPS and migrate'
     )
 
 
 def _stale(name: str, token: int, stored_token: int) -> StaleToken:
     return StaleToken(
-        f"token {token} is stale, because the database has seen token {stored_token}. Either another client has since "
-        "acquired the lock, or the cluster is new, as after a restart of `semanode dev`, and its tokens began at 1 "
-        "again: in that case, restart its nodes with --clock-tokens, or use FakeCluster(clock_tokens=True) in tests",
+        f"token {token} is stale, because the database has seen token {stored_token}. Another client has since "
+        "acquired the lock: roll back, and acquire it again. If new tokens are also rejected, see "
+        "docs/troubleshooting.md#stale-tokens",
         name=name,
         token=token,
         stored_token=stored_token,

@@ -105,9 +105,12 @@ def test_check_outside_transaction_is_rejected(database: Database, connect: Conn
 @every_driver(*SERVERS, SQLITE)
 def test_missing_table_error_names_schema(database: Database, conn: Connection, acquire: Acquire) -> None:
     schema = {POSTGRES: "POSTGRES_SCHEMA", SQLITE: "SQLITE_SCHEMA"}.get(database.server, "MYSQL_SCHEMA")
+    setting = "search_path" if database.server == POSTGRES else "database"
     database.execute("ALTER TABLE sema_fence RENAME TO hidden")
     try:
-        with pytest.raises(InvalidRequest, match=f"sema_fence does not exist.*fence.{schema}") as missing:
+        with pytest.raises(
+            InvalidRequest, match=f"sema_fence does not exist.*{setting}.*one table.*fence.{schema}"
+        ) as missing:
             commit_token(conn, acquire("a"))
     finally:
         database.execute("ALTER TABLE hidden RENAME TO sema_fence")
@@ -436,13 +439,13 @@ def test_lock_wait_timeout_names_paused_holder(
 
 
 @one_driver()
-def test_stale_token_of_new_cluster_names_that_cause(database: Database, conn: Connection, acquire: Acquire) -> None:
+def test_stale_token_of_new_cluster_links_to_causes(database: Database, conn: Connection, acquire: Acquire) -> None:
     acquire("a")
     commit_token(conn, acquire("a"))
     with FakeCluster().client().lock("a") as lock:
         with pytest.raises(StaleToken) as stale:
             commit_token(conn, lock)
-        for text in ("'a'", "token 1 ", "token 2.", "another client", "semanode dev", "--clock-tokens"):
+        for text in ("'a'", "token 1 ", "token 2.", "Another client", "docs/troubleshooting.md#stale-tokens"):
             assert text in str(stale.value)
         database.execute("DELETE FROM sema_fence")
         commit_token(conn, lock)

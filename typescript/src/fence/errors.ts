@@ -4,10 +4,9 @@ import { InvalidRequestError, StaleTokenError } from "../errors.js";
 
 export function staleToken(lockName: string, token: bigint, storedToken: bigint): StaleTokenError {
   return new StaleTokenError(
-    `token ${token} of lock ${JSON.stringify(lockName)} is stale, because sema_fence has token ${storedToken}: ` +
-      "roll back the transaction. Either another client has since acquired the lock, or the cluster is new, as after " +
-      'a restart of "semanode dev", and its tokens began at 1 again. In that case, start the cluster with ' +
-      "--clock-tokens, or stop all writers and empty sema_fence",
+    `token ${token} of lock ${JSON.stringify(lockName)} is stale, because sema_fence has token ${storedToken}. ` +
+      "Another client has since acquired the lock: roll back, and acquire it again. If new tokens are also rejected, " +
+      "see docs/troubleshooting.md#stale-tokens",
     { lockName, token, storedToken },
   );
 }
@@ -18,9 +17,11 @@ export function noTransaction(fix: string): InvalidRequestError {
   );
 }
 
-export function missingTable(schema: string, cause?: unknown): InvalidRequestError {
+export function missingTable(setting: string, schema: string, cause?: unknown): InvalidRequestError {
   return new InvalidRequestError(
-    `fence.advance cannot find the table sema_fence: create it once, by running the SQL in fence.${schema}`,
+    `fence.advance cannot find the table sema_fence in the connection's ${setting}: correct that setting if the ` +
+      "table is elsewhere, because all writers must use one table. Otherwise, create it by running the SQL in " +
+      `fence.${schema}`,
     { cause },
   );
 }

@@ -94,7 +94,7 @@ class Row {
       return result;
     } catch (error) {
       const { errno } = error as { errno?: unknown };
-      if (errno === NO_SUCH_TABLE) throw missingTable("mysqlSchema", error);
+      if (errno === NO_SUCH_TABLE) throw missingTable("database", "mysqlSchema", error);
       if (errno === LOCK_WAIT_TIMEOUT) throw lockWaitTimeout(this.#name, error);
       throw error;
     }

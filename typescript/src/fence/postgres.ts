@@ -58,7 +58,7 @@ async function run(client: PgDriver, text: string, values: string[] = []): Retur
   } catch (error) {
     const { code } = error as { code?: unknown };
     if (code === NO_ACTIVE_TRANSACTION) throw noTransaction('call client.query("BEGIN") first');
-    if (code === UNDEFINED_TABLE) throw missingTable("postgresSchema", error);
+    if (code === UNDEFINED_TABLE) throw missingTable("search_path", "postgresSchema", error);
     throw error;
   }
 }

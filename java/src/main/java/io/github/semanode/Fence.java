@@ -92,10 +92,11 @@ public final class Fence {
                 + " from JdbcTemplate.execute or DataSourceUtils.getConnection");
     }
 
-    static InvalidRequestException missingTable(String schema, SQLException cause) {
+    static InvalidRequestException missingTable(String setting, String schema, SQLException cause) {
         InvalidRequestException missing = new InvalidRequestException(
-                "Fence.advance cannot find the table sema_fence: create it once, by running the SQL in Fence."
-                        + schema);
+                "Fence.advance cannot find the table sema_fence in the connection's " + setting + ": correct that"
+                        + " setting if the table is elsewhere, because all writers must use one table. Otherwise,"
+                        + " create it by running the SQL in Fence." + schema);
         missing.initCause(cause);
         return missing;
     }

@@ -80,7 +80,7 @@ final class MysqlFence {
             statements.update(LOCK_ROW, hex(name), token);
         } catch (SQLException e) {
             if (e.getErrorCode() == NO_SUCH_TABLE) {
-                throw Fence.missingTable("MYSQL_SCHEMA", e);
+                throw Fence.missingTable("database", "MYSQL_SCHEMA", e);
             }
             throw e.getErrorCode() == LOCK_WAIT_TIMEOUT ? lockWaitTimeout(name, e) : e;
         }

@@ -58,7 +58,7 @@ final class PostgresFence {
                 throw Fence.noTransaction();
             }
             if (UNDEFINED_TABLE.equals(e.getSQLState())) {
-                throw Fence.missingTable("POSTGRES_SCHEMA", e);
+                throw Fence.missingTable("search_path", "POSTGRES_SCHEMA", e);
             }
             throw e;
         }

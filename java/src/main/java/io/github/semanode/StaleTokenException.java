@@ -28,8 +28,7 @@ public final class StaleTokenException extends LockLostException {
 
     private static String message(String lockName, long token, long storedToken) {
         return "token " + token + " of lock " + Text.quote(lockName) + " is stale, because sema_fence has token "
-                + storedToken + ": roll back the transaction. Either another client has since acquired the lock, or the"
-                + " cluster is new, as after a restart of \"semanode dev\", and its tokens began at 1 again. In that"
-                + " case, start the cluster with --clock-tokens (see docs/guides/fencing.md#clock-tokens)";
+                + storedToken + ". Another client has since acquired the lock: roll back, and acquire it again. If new"
+                + " tokens are also rejected, see docs/troubleshooting.md#stale-tokens";
     }
 }

@@ -67,7 +67,7 @@ final class FenceTest {
 
         assertThatExceptionOfType(StaleTokenException.class)
                 .isThrownBy(() -> database.deposit(Long.MAX_VALUE - 1))
-                .withMessageContainingAll("the cluster is new", "--clock-tokens")
+                .withMessageEndingWith("docs/troubleshooting.md#stale-tokens")
                 .satisfies(stale -> {
                     assertThat(stale.lockName()).contains(ACCOUNT);
                     assertThat(stale.token()).isEqualTo(Long.MAX_VALUE - 1);
@@ -97,6 +97,7 @@ final class FenceTest {
 
         assertThatThrownBy(() -> database.deposit(5))
                 .isInstanceOf(InvalidRequestException.class)
+                .hasMessageContainingAll(database.isPostgres() ? "search_path" : "database", "one table")
                 .hasMessageContaining(database.isPostgres() ? "Fence.POSTGRES_SCHEMA" : "Fence.MYSQL_SCHEMA")
                 .hasCauseInstanceOf(SQLException.class);
     }
