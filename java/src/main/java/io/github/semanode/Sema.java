@@ -42,8 +42,9 @@ public final class Sema implements AutoCloseable {
     }
 
     /**
-     * Returns the holders of a lock and the number of its waiters. A free lock has neither. Use the result for display
-     * or to find a leader, and never to decide whether work may run.
+     * Returns the holders of a lock and the number of its waiters. A free lock has neither. Expired holders are omitted,
+     * although the CLI and the other clients list them. Use the result for display or to find a leader, and never to
+     * decide whether work may run.
      *
      * @throws UnavailableException if no node completes the request within 10 s
      */
