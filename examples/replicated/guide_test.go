@@ -80,7 +80,8 @@ func (s *shell) run(script string) error {
 func TestEmbeddingGuideShowsThisCode(t *testing.T) {
 	source := readUnindented(t, "locks.go")
 	for _, block := range codeBlocks(t, embeddingGuide, "go", "") {
-		if !strings.Contains(source, block) {
+		isExcerpt := !strings.HasPrefix(block, "package main")
+		if isExcerpt && !strings.Contains(source, block) {
 			t.Errorf("locks.go does not contain this excerpt from %s:\n%s", embeddingGuide, block)
 		}
 	}

@@ -20,6 +20,7 @@ func TestReadmePrograms(t *testing.T) {
 		{"docs/guides/simulation.md", "examples/faults_test.go", "func (s fakeStore) transact("},
 		{"docs/guides/simulation.md", "fence/postgrestest/simulate_guide_test.go", "import ("},
 
+		{"docs/guides/embedding.md", "examples/three-nodes/main.go", "package main"},
 		{"docs/guides/recipes.md", "examples/leader/main.go", "func campaign("},
 		{"docs/reference/semaphore-service.md", "examples/isolate_test.go", "func nightlyReport("},
 		{"docs/guides/simulation.md", "testcluster/example_test.go", "func TestTransferKeepsTheTotal("},

@@ -1,0 +1,64 @@
+// Three-nodes is one of three processes that form a cluster and take turns holding a lock. Its argument is the ID of its
+// node: n1, n2 or n3. See docs/guides/embedding.md.
+package main
+
+import (
+	"context"
+	"errors"
+	"log"
+	"log/slog"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/semaslog"
+)
+
+var addrs = map[string]string{"n1": "127.0.0.1:7381", "n2": "127.0.0.1:7382", "n3": "127.0.0.1:7383"}
+
+func main() {
+	if len(os.Args) != 2 || addrs[os.Args[1]] == "" {
+		log.Fatal("usage: three-nodes n1|n2|n3")
+	}
+	if err := run(os.Args[1]); err != nil && !errors.Is(err, context.Canceled) {
+		log.Fatal(err)
+	}
+}
+
+func run(id string) error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	logger := semaslog.New(slog.Default())
+	config := cluster.Config{ID: id, DataDir: "sema-" + id, RaftAddr: addrs[id], Logger: logger}
+	for peer, addr := range addrs {
+		config.Peers = append(config.Peers, cluster.Peer{ID: peer, Addr: addr})
+		if peer != id {
+			config.Join = append(config.Join, addr) // used after the loss of a disk
+		}
+	}
+	node, err := cluster.Open(ctx, config)
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+	c := node.Client() // works on any node, and follows leader changes
+	defer c.Close()
+
+	for {
+		lock, err := c.Lock(ctx, "report", client.LockOptions{})
+		if err != nil {
+			return errors.Join(err, node.Err())
+		}
+		log.Println(id, "holds the lock with token", lock.Token())
+		select {
+		case <-time.After(time.Second): // stands for the work
+		case <-lock.Context().Done(): // the lock is lost, or the program is stopping
+		}
+		if err := lock.Unlock(ctx); err != nil {
+			log.Print(err)
+		}
+	}
+}
