@@ -2,6 +2,8 @@ package io.github.semanode;
 
 import jakarta.persistence.CacheRetrieveMode;
 import jakarta.persistence.EntityManager;
+import java.lang.reflect.Field;
+import java.lang.reflect.InaccessibleObjectException;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
@@ -9,6 +11,7 @@ import java.util.stream.Stream;
 import org.hibernate.SessionEventListener;
 import org.hibernate.engine.spi.CascadeStyle;
 import org.hibernate.engine.spi.EntityEntry;
+import org.hibernate.engine.spi.PersistenceContext;
 import org.hibernate.engine.spi.SessionImplementor;
 import org.hibernate.type.OneToOneType;
 import org.hibernate.type.Type;
@@ -78,7 +81,9 @@ final class HibernateFence {
         if (entries().anyMatch(this::hasChangedOneToOne) || session.isDirty()) {
             throw new InvalidRequestException(
                     "JpaFence.advance found pending changes, which may be based on stale data: roll back, and check"
-                            + " the token of lock " + Text.quote(hold.name()) + " before changing any entity",
+                            + " the token of lock " + Text.quote(hold.name()) + " before changing any entity. An"
+                            + " unchanged JSON or converted field also counts as changed if its class lacks equals:"
+                            + " implement that method",
                     hold.name());
         }
     }
@@ -112,6 +117,10 @@ final class HibernateFence {
 
     private void refreshEntities(Hold hold) {
         List<Object> entities = entries().map(Map.Entry::getKey).toList();
+        if (entities.isEmpty()) {
+            return;
+        }
+        clearUniqueKeyCache(hold);
         for (Object entity : entities) {
             session.refresh(entity);
         }
@@ -123,6 +132,32 @@ final class HibernateFence {
                                 + ", so its changes would be lost: roll back, and load it after the token check",
                         hold.name());
             }
+        }
+    }
+
+    /**
+     * The session caches the targets of associations by unique key, as for the inverse side of a one-to-one, so a
+     * refresh would find a former target. Refreshing that target first does not help if the cache has its proxy, and
+     * Hibernate's only method that clears the cache also detaches all entities.
+     */
+    private void clearUniqueKeyCache(Hold hold) {
+        PersistenceContext context = session.getPersistenceContext();
+        try {
+            // The names are constants so that the builder of a native image can resolve them.
+            Field field = Class.forName("org.hibernate.engine.internal.StatefulPersistenceContext")
+                    .getDeclaredField("entitiesByUniqueKey");
+            field.setAccessible(true);
+            Map<?, ?> cache = (Map<?, ?>) field.get(context);
+            if (cache != null) {
+                cache.clear();
+            }
+        } catch (ReflectiveOperationException | InaccessibleObjectException e) {
+            InvalidRequestException unsupported = new InvalidRequestException(
+                    "JpaFence.advance cannot refresh loaded entities with this build of Hibernate: roll back, and"
+                            + " load them after the token check",
+                    hold.name());
+            unsupported.initCause(e);
+            throw unsupported;
         }
     }
 

@@ -33,7 +33,7 @@ public final class JpaFence {
      *
      * @throws StaleTokenException if the table has a higher token
      * @throws InvalidRequestException if the entity manager has pending changes, has no transaction, or is not
-     *     Hibernate's
+     *     Hibernate's. A JSON or converted field counts as changed if its class does not implement {@code equals}.
      * @throws jakarta.persistence.PersistenceException if a statement fails, or the row of a loaded entity was deleted
      */
     public static void advance(EntityManager entityManager, Hold hold) {
