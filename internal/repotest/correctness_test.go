@@ -44,6 +44,7 @@ func TestFencingProgramsAreCopiesOfTestedOnes(t *testing.T) {
 		"docs/guides/fencing-python.md":     true,
 		"docs/guides/fencing-shared.md":     true,
 		"docs/guides/web.md":                true,
+		"docs/guides/simulation.md":         true,
 		"docs/guides/fencing-go.md":         true,
 		"docs/guides/fencing-typescript.md": true,
 		rulesPage:                           true,
