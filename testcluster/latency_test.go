@@ -35,14 +35,16 @@ type latencyTest struct {
 	*Cluster
 	t      *testing.T
 	caller *Client
+	hold   float64 // the mean time for which load holds a lock
 }
 
 func runLatencyTest(t *testing.T, h hardware, test func(latencyTest)) {
 	testutil.Slow(t)
 	t.Parallel()
 	opts := Options{Nodes: h.nodes, MinLatency: millis(0.49 * h.roundTrip), MaxLatency: millis(0.51 * h.roundTrip)}
+	opts.Seed = 1
 	Run(t, opts, func(t *testing.T, c *Cluster) {
-		l := latencyTest{Cluster: c, t: t, caller: c.ClientOf(c.Leader().ID())}
+		l := latencyTest{Cluster: c, t: t, caller: c.ClientOf(c.Leader().ID()), hold: 20}
 		l.setSync(h.sync)
 		l.load(100, 60) // lets the leader measure its followers
 		test(l)
@@ -53,6 +55,20 @@ func (l latencyTest) setSync(ms float64) {
 	for _, m := range l.machines {
 		m.disk.SetLatency(0, millis(ms))
 	}
+}
+
+// varySync draws a new log-normal sync time for each disk at every interval, until the test ends.
+func (l latencyTest) varySync(median, sigma float64, interval time.Duration) {
+	var wg sync.WaitGroup
+	l.t.Cleanup(wg.Wait)
+	wg.Go(func() {
+		chance := rand.New(rand.NewPCG(2, 2))
+		for wakeup.Sleep(l.t.Context(), interval) {
+			for _, m := range l.machines {
+				m.disk.SetLatency(0, millis(median*math.Exp(sigma*chance.NormFloat64())))
+			}
+		}
+	})
 }
 
 // addRoundTrip slows the links between one node and the others.
@@ -87,7 +103,7 @@ func (l latencyTest) load(perSecond float64, cycles int) []time.Duration {
 	var wg sync.WaitGroup
 	for i := range latencies {
 		<-time.After(millis(chance.ExpFloat64() * 1000 / perSecond))
-		hold := millis(20 * chance.ExpFloat64())
+		hold := millis(l.hold * chance.ExpFloat64())
 		wg.Go(func() { latencies[i] = l.cycle(fmt.Sprint("job", i), hold) })
 	}
 	wg.Wait()
@@ -123,6 +139,26 @@ func (l latencyTest) expectNoStall(seconds int, ms float64) {
 
 func TestLatencyWithSlowDisks(t *testing.T) {
 	runLatencyTest(t, cloudDisks, func(l latencyTest) { l.expect(l.load(200, 500), 8.5, 12) })
+}
+
+// A few of these syncs take less than 1 ms, which must not turn pacing off.
+func TestLatencyWithVaryingDisks(t *testing.T) {
+	testutil.SkipRace(t)
+	t.Parallel()
+	for _, c := range []struct{ sync, sigma, perSecond, p50 float64 }{
+		{sync: 2, sigma: 0.4, perSecond: 500, p50: 7.2},
+		{sync: 3, sigma: 0.5, perSecond: 200, p50: 8.7},
+	} {
+		t.Run(millis(c.sync).String(), func(t *testing.T) {
+			runLatencyTest(t, hardware{nodes: 3, roundTrip: 1, sync: c.sync}, func(l latencyTest) {
+				l.hold = 0
+				l.varySync(c.sync, c.sigma, millis(c.sync/2))
+				l.load(c.perSecond, 800) // lets the leader measure the new disks
+				sorted := l.load(c.perSecond, 2000)
+				l.atMost("p50", sorted[len(sorted)/2], c.p50)
+			})
+		})
+	}
 }
 
 func TestLatencyWithDistantNodes(t *testing.T) {
@@ -192,16 +228,7 @@ func TestLatencyWithDisturbance(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]func(latencyTest){
 		"syncs vary": func(l latencyTest) {
-			var wg sync.WaitGroup
-			l.t.Cleanup(wg.Wait)
-			wg.Go(func() {
-				chance := rand.New(rand.NewPCG(2, 2))
-				for wakeup.Sleep(l.t.Context(), millis(4)) {
-					for _, m := range l.machines {
-						m.disk.SetLatency(0, millis(4*math.Exp(0.4*chance.NormFloat64())))
-					}
-				}
-			})
+			l.varySync(4, 0.4, millis(4))
 			l.expect(l.load(200, 400), 12, 30)
 		},
 		"disks stall once": func(l latencyTest) {

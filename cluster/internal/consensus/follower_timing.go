@@ -15,12 +15,15 @@ const (
 	fastWrite     = time.Millisecond
 	fastRoundTrip = 4 * time.Millisecond
 
-	// A busy CPU delays most responses, but a slow disk or link delays all of them. A follower therefore counts as
-	// slow only after slowStreak slow responses in a row, or after initialSlowStreak if it has never been fast.
-	slowStreak        = 256
-	initialSlowStreak = 16
-	// Larger requests do not extend a streak, because they are typical of an overloaded leader.
-	maxStreakBytes = 8 << 10
+	// A busy CPU delays most responses, but a slow disk or link delays nearly all. Each slow response therefore adds 1 to
+	// a follower's score, and each fast one subtracts fastWeight. The follower counts as slow from slowScore, or from
+	// initialSlowScore if it has never been fast. Up to maxScore, a disk whose speed varies builds a reserve.
+	fastWeight       = 4
+	maxScore         = slowScore + 16*fastWeight
+	slowScore        = 256
+	initialSlowScore = 16
+	// Larger requests do not raise the score, because they are typical of an overloaded leader.
+	maxScoredBytes = 8 << 10
 
 	heartbeatSamples = 16 // the round trip is the minimum of this many heartbeats
 	writeSmoothing   = 8  // the inverse of a sample's weight in the average write time
@@ -43,7 +46,7 @@ type followerTiming struct {
 	roundTrips [heartbeatSamples]time.Duration // a ring buffer
 	heartbeats int
 	lastWrite  time.Time // when the follower last acknowledged entries
-	streak     int       // consecutive slow responses
+	score      int       // see slowScore
 	wasFast    bool
 }
 
@@ -65,10 +68,10 @@ func (f *followerTiming) recordWrite(entries []*raft.Log, sent time.Time, took t
 	}
 	atFollower := max(took-f.current.RoundTrip, 0)
 	if atFollower < fastWrite && f.current.RoundTrip < fastRoundTrip {
-		f.streak = 0
+		f.score = max(f.score-fastWeight, 0)
 		f.wasFast = true
-	} else if dataBytes(entries) <= maxStreakBytes {
-		f.streak = min(f.streak+1, slowStreak)
+	} else if dataBytes(entries) <= maxScoredBytes {
+		f.score = min(f.score+1, maxScore)
 	}
 
 	received := sent.Add(took)
@@ -89,11 +92,11 @@ func dataBytes(entries []*raft.Log) (n int) {
 func (f *followerTiming) estimate() (Timing, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	required := initialSlowStreak
+	required := initialSlowScore
 	if f.wasFast {
-		required = slowStreak
+		required = slowScore
 	}
-	if f.streak < required {
+	if f.score < required {
 		return Timing{}, f.wasFast
 	}
 	return f.current, true

@@ -20,18 +20,36 @@ func TestTimingIgnoresBusyCPU(t *testing.T) {
 	var f followerTiming
 	f.recordHeartbeat(100 * time.Microsecond)
 	recordWrites(&f, 1, 100, 300*time.Microsecond)
-	recordWrites(&f, slowStreak-1, 100, 20*time.Millisecond)
-	recordWrites(&f, slowStreak, maxStreakBytes+1, time.Second)
+	recordWrites(&f, slowScore-1, 100, 20*time.Millisecond)
+	recordWrites(&f, slowScore, maxScoredBytes+1, time.Second)
 	if got, _ := f.estimate(); got.Total() != 0 {
-		t.Errorf("before the streak is complete: got %v, want zero", got)
+		t.Errorf("below the threshold: got %v, want zero", got)
 	}
 	recordWrites(&f, 1, 100, 20*time.Millisecond)
 	if got, _ := f.estimate(); got.Total() == 0 {
-		t.Error("after a complete streak: got no estimate")
+		t.Error("at the threshold: got no estimate")
 	}
 	recordWrites(&f, 1, 100, 300*time.Microsecond)
 	if got, _ := f.estimate(); got.Total() != 0 {
 		t.Errorf("after one fast response: got %v, want zero", got)
+	}
+}
+
+func TestTimingDependsOnShareOfFastResponses(t *testing.T) {
+	for slowPerFast, wantSlow := range map[int]bool{1: false, 4: false, 10: true, 100: true} {
+		var f followerTiming
+		f.recordHeartbeat(100 * time.Microsecond)
+		for range 1000 {
+			recordWrites(&f, slowPerFast, 100, 3*time.Millisecond)
+			recordWrites(&f, 1, 100, 300*time.Microsecond)
+		}
+		if got, _ := f.estimate(); (got.Total() > 0) != wantSlow {
+			t.Errorf("with %d slow responses for each fast one: got %v", slowPerFast, got)
+		}
+		recordWrites(&f, 16, 100, 300*time.Microsecond)
+		if got, _ := f.estimate(); got.Total() != 0 {
+			t.Errorf("after the follower became fast: got %v, want zero", got)
+		}
 	}
 }
 
@@ -68,7 +86,7 @@ func TestTimingOfQuorum(t *testing.T) {
 				id := raft.ServerID(fmt.Sprint(len(members)))
 				members = append(members, raft.Server{ID: id, Suffrage: suffrage})
 				if roundTrip != noPipeline {
-					trans.pipelines[&pipeline{member: id, timing: followerTiming{streak: slowStreak}}] = struct{}{}
+					trans.pipelines[&pipeline{member: id, timing: followerTiming{score: slowScore}}] = struct{}{}
 				}
 				trans.recordHeartbeat(id, roundTrip)
 			}
