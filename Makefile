@@ -88,7 +88,7 @@ bench:
 		if [ -d "$$newest" ]; then export JAVA_HOME="$${JAVA_HOME:-$$newest}"; fi && \
 		SEMA_PYTHON="$$SEMA_TOOLS/python/bin/python" PATH="$$PATH:$$SEMA_TOOLS/redis/bin" go run . $(BENCH)
 
-# Runs only the case with a slow sync and a delayed network, and updates its part of that page, in about 3 minutes.
+# Runs only the case with a slow sync and a delayed network, and updates its part of that page, in about 5 minutes.
 # It needs only Go and Linux.
 bench-latency:
 	. .ci/env && cd bench && go run . -cases latency $(BENCH)

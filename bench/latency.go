@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"time"
 
@@ -18,10 +19,12 @@ import (
 	"github.com/semanode/sema/internal/load"
 )
 
-// environments returns the delays and rates of the latency case: nodes in different zones, and in different regions.
+// environments returns the delays and rates of the latency case: nodes in different zones, with constant and with
+// varying syncs, and nodes in different regions.
 func environments() []report.Environment {
 	return []report.Environment{
-		{RoundTrip: time.Millisecond, Sync: 4 * time.Millisecond, Rates: []int{20, 200, 500}},
+		{RoundTrip: time.Millisecond, Sync: 4 * time.Millisecond, Rates: []int{20, 200, 500}, Contenders: 8},
+		{RoundTrip: time.Millisecond, Sync: 2 * time.Millisecond, SyncSigma: 0.4, Rates: []int{500}},
 		{RoundTrip: 30 * time.Millisecond, Sync: 2 * time.Millisecond, Rates: []int{20, 500}},
 	}
 }
@@ -40,7 +43,8 @@ func (b *bench) latencies(ctx context.Context) error {
 		result.Peers = append(result.Peers, p.about)
 	}
 	for _, env := range b.environments {
-		err := delay.WithSlowSync(env.Sync, func() error { return b.measureEnvironment(ctx, &env, peers) })
+		syncTime := delay.LogNormal(env.Sync, env.SyncSigma)
+		err := delay.WithSlowSync(syncTime, func() error { return b.measureEnvironment(ctx, &env, peers) })
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -61,7 +65,7 @@ func (b *bench) latencies(ctx context.Context) error {
 func (b *bench) measureEnvironment(ctx context.Context, env *report.Environment, peers []availablePeer) error {
 	network := delay.NewNetwork(env.RoundTrip)
 	defer network.Close()
-	sync, err := host.MeasureSync(b.dir)
+	sync, err := measureDelayedSync(b.dir)
 	if err != nil {
 		return err
 	}
@@ -77,13 +81,48 @@ func (b *bench) measureEnvironment(ctx context.Context, env *report.Environment,
 			}
 			env.Background = append(env.Background, busy)
 			err = b.withPeer(ctx, p, peer.Options{Proxy: network.Proxy}, func(running peer.Running) error {
-				return b.measureRates(ctx, env, running, p.about.Name, round)
+				if err := b.measureRates(ctx, env, running, p.about.Name, round); err != nil {
+					return err
+				}
+				return b.measureHandoffs(ctx, env, running, p.about.Name, round)
 			})
 			if err != nil {
 				return fmt.Errorf("%s, round %d: %w", p.about.Name, round, err)
 			}
 		}
 	}
+	return nil
+}
+
+// measureDelayedSync needs a second processor, because a suspended sync keeps its own from starting the delay.
+func measureDelayedSync(dir string) (host.Sync, error) {
+	processors := runtime.GOMAXPROCS(0)
+	runtime.GOMAXPROCS(max(processors, 2))
+	defer runtime.GOMAXPROCS(processors)
+	return host.MeasureSync(dir)
+}
+
+// measureHandoffs adds a run to env in which its contenders, if it has any, take turns at one lock.
+func (b *bench) measureHandoffs(ctx context.Context, env *report.Environment, running peer.Running, column string, round int) (err error) {
+	if env.Contenders == 0 {
+		return nil
+	}
+	variants := running.Variants(workload.Case{Mode: load.Handoff, Clients: workload.PerWorker})
+	access, err := variants[0].Open(ctx, env.Contenders)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, access.Close()) }()
+	cfg := load.Config{Mode: load.Handoff, Workers: env.Contenders, Duration: b.latencyFor, Warmup: b.warmup}
+	result, err := load.Run(ctx, cfg, access.Dial)
+	if err != nil {
+		return err
+	}
+	if result.Errors > 0 {
+		return fmt.Errorf("%d handoffs failed: %v", result.Errors, result.ErrorTexts)
+	}
+	env.Handoffs = append(env.Handoffs, report.HandoffRun{Column: column, Round: round, PerSecond: result.CyclesPerSecond})
+	b.logf("handoffs, limit %v, round %d: %s: %.0f/s", env.Limit(), round, column, result.CyclesPerSecond)
 	return nil
 }
 
@@ -101,8 +140,8 @@ func (b *bench) measureRates(ctx context.Context, env *report.Environment, runni
 		if err != nil {
 			return fmt.Errorf("%d cycles/s: %w", rate, err)
 		}
-		if fastest := slices.Min(ms); fastest < report.Milliseconds(env.Limit()) {
-			return fmt.Errorf("an acquire took %.2f ms, less than the limit of %v: it bypassed a delay", fastest, env.Limit())
+		if fastest := slices.Min(ms); fastest < report.Milliseconds(env.Minimum()) {
+			return fmt.Errorf("an acquire took %.2f ms, less than the limit of %v: it bypassed a delay", fastest, env.Minimum())
 		}
 		run := report.LatencyRun{Column: column, Rate: rate, Round: round, Samples: len(ms),
 			P50Ms: stat.Percentile(ms, 50), P99Ms: stat.Percentile(ms, 99)}

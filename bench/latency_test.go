@@ -20,7 +20,7 @@ func TestLatencyDelaysBothSystems(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.environments = []report.Environment{{RoundTrip: 10 * time.Millisecond, Sync: 4 * time.Millisecond, Rates: []int{40}}}
+	o.environments = []report.Environment{{RoundTrip: 10 * time.Millisecond, Sync: 4 * time.Millisecond, Rates: []int{40}, Contenders: 2}}
 	data, err := measure(t.Context(), o, t.Output())
 	if err != nil || len(data.Failures) > 0 {
 		t.Fatal(err, data.Failures)
@@ -30,6 +30,9 @@ func TestLatencyDelaysBothSystems(t *testing.T) {
 	}
 	if runs := data.Latency.Environments[0].Runs; len(runs) != 2 || runs[0].Samples != 20 || runs[1].Samples != 20 {
 		t.Errorf("got %+v; want 20 samples of each system", runs)
+	}
+	if runs := data.Latency.Environments[0].Handoffs; len(runs) != 2 || runs[0].PerSecond == 0 || runs[1].PerSecond == 0 {
+		t.Errorf("got %+v; want handoffs of each system", runs)
 	}
 }
 

@@ -53,7 +53,7 @@ func TestForwardStopsWhenSendFails(t *testing.T) {
 
 func TestSlowSyncResumesChildProcess(t *testing.T) {
 	dir := t.TempDir()
-	err := WithSlowSync(time.Millisecond, func() error { return exec.Command("sync", dir).Run() })
+	err := WithSlowSync(LogNormal(time.Millisecond, 0.4), func() error { return exec.Command("sync", dir).Run() })
 	if errors.Is(err, errors.ErrUnsupported) {
 		t.Skip(err)
 	}

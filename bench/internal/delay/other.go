@@ -15,4 +15,4 @@ func (*Timer) SleepUntil(time.Time) error { return errors.ErrUnsupported }
 func (*Timer) Close()                     {}
 
 // WithSlowSync is implemented only on Linux.
-func WithSlowSync(time.Duration, func() error) error { return errors.ErrUnsupported }
+func WithSlowSync(func() time.Duration, func() error) error { return errors.ErrUnsupported }

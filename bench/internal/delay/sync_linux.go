@@ -14,12 +14,13 @@ import (
 )
 
 // WithSlowSync calls do, and delays each fsync and fdatasync of its goroutine and of the processes
-// that this goroutine starts. The real sync follows the delay. do must stop those processes before
-// it returns. The error matches [errors.ErrUnsupported] if the kernel rejects the filter.
+// that this goroutine starts. One goroutine calls delay for each sync, and the real sync follows that time.
+// do must stop those processes before it returns.
+// The error matches [errors.ErrUnsupported] if the kernel rejects the filter.
 //
 // A seccomp filter suspends only these two system calls, so all others run at full speed.
 // See seccomp_unotify(2).
-func WithSlowSync(delay time.Duration, do func() error) error {
+func WithSlowSync(delay func() time.Duration, do func() error) error {
 	result := make(chan error)
 	go func() {
 		runtime.LockOSThread() // never unlocked: a filter cannot be removed, so the thread must not be reused
@@ -28,7 +29,7 @@ func WithSlowSync(delay time.Duration, do func() error) error {
 	return <-result
 }
 
-func runFiltered(delay time.Duration, do func() error) error {
+func runFiltered(delay func() time.Duration, do func() error) error {
 	file, err := installFilter()
 	if err != nil {
 		return fmt.Errorf("delay syncs with seccomp (needs Linux 5.19): %w: %w", errors.ErrUnsupported, err)
@@ -41,10 +42,7 @@ func runFiltered(delay time.Duration, do func() error) error {
 	interrupt := func() { _ = file.SetReadDeadline(time.Now()) } // fails only if the supervisor has exited
 	var supervisor errgroup.Group
 	supervisor.Go(func() error {
-		err := forward(delay, calls.next, calls.resume, interrupt)
-		if errors.Is(err, os.ErrDeadlineExceeded) {
-			err = nil
-		}
+		err := calls.delayEach(delay, interrupt)
 		return errors.Join(err, file.Close()) // later syncs fail instead of blocking
 	})
 	err = do()
@@ -79,6 +77,38 @@ func installFilter() (*os.File, error) {
 
 // suspendedCalls are the system calls that a filter has suspended.
 type suspendedCalls struct{ conn syscall.RawConn }
+
+// delayEach resumes each call after its own delay, so that a slow sync of one node does not hold up those of the others.
+// It returns after interrupt, which it also calls on an error.
+func (s suspendedCalls) delayEach(delay func() time.Duration, interrupt func()) error {
+	var pending errgroup.Group
+	for {
+		id, err := s.next()
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			return pending.Wait()
+		}
+		if err != nil {
+			return errors.Join(err, pending.Wait())
+		}
+		due := time.Now().Add(delay())
+		pending.Go(func() error {
+			err := s.resumeAt(id, due)
+			if err != nil {
+				interrupt()
+			}
+			return err
+		})
+	}
+}
+
+func (s suspendedCalls) resumeAt(id uint64, due time.Time) error {
+	timer, err := NewTimer()
+	if err != nil {
+		return err
+	}
+	defer timer.Close()
+	return errors.Join(timer.SleepUntil(due), s.resume(id))
+}
 
 // next waits for a call and returns its ID.
 func (s suspendedCalls) next() (uint64, error) {

@@ -28,6 +28,11 @@ type Environment struct {
 	Sync      time.Duration `json:"sync"`
 	Rates     []int         `json:"rates"` // cycles per second
 
+	// If SyncSigma is not 0, sync times are log-normal with this parameter, and Sync is their median.
+	SyncSigma float64 `json:"syncSigma,omitempty"`
+	// Contenders is the number of clients in the measurement of handoffs, or 0 to skip it.
+	Contenders int `json:"contenders,omitempty"`
+
 	// These medians include the real sync and the overhead of the delays, without load.
 	MeasuredRoundTrip time.Duration `json:"measuredRoundTrip"`
 	MeasuredSync      time.Duration `json:"measuredSync"`
@@ -35,12 +40,28 @@ type Environment struct {
 	// Background is the fraction of the CPUs that other programs used before each start of a system.
 	Background []float64 `json:"background"`
 
-	Runs []LatencyRun `json:"runs"`
+	Runs     []LatencyRun `json:"runs"`
+	Handoffs []HandoffRun `json:"handoffs,omitempty"`
 }
 
 // Limit returns the lowest possible latency of a replicated write: a round trip to the leader,
 // another to a follower, and the follower's sync.
 func (e Environment) Limit() time.Duration { return 2*e.RoundTrip + e.Sync }
+
+// Minimum is like Limit, but also holds for the fastest of varying syncs.
+func (e Environment) Minimum() time.Duration {
+	if e.SyncSigma != 0 {
+		return 2 * e.RoundTrip
+	}
+	return e.Limit()
+}
+
+// HandoffRun is the rate at which one system passes a contended lock on, in one round.
+type HandoffRun struct {
+	Column    string  `json:"column"`
+	Round     int     `json:"round"`
+	PerSecond float64 `json:"perSecond"`
+}
 
 // LatencyRun is the latency of one system's acquires at one rate, in one round.
 type LatencyRun struct {
@@ -61,10 +82,9 @@ func (l *Latency) Table() string {
 		return notMeasured
 	}
 	t := table{{"round trip, ms", "sync, ms", "limit, ms", "cycles/s", "system", "p50, ms", "p99, ms"}}
-	ms := func(d time.Duration) string { return fmt.Sprint(Milliseconds(d)) }
 	for _, e := range l.Environments {
 		for _, rate := range e.Rates {
-			head := []string{ms(e.RoundTrip), ms(e.Sync), ms(e.Limit()), count(rate)}
+			head := []string{millisText(e.RoundTrip), e.syncText(), millisText(e.Limit()), count(rate)}
 			for _, p := range l.Peers {
 				p50, p99 := e.quantiles(p.Name, rate)
 				t = append(t, slices.Concat(head, []string{p.Name, p50.Text(""), p99.Text("")}))
@@ -73,6 +93,44 @@ func (l *Latency) Table() string {
 		}
 	}
 	return t.String()
+}
+
+// HandoffTable returns the rates of handoffs beside their limit. l may be nil.
+func (l *Latency) HandoffTable() string {
+	if l == nil {
+		return notMeasured
+	}
+	t := table{{"round trip, ms", "sync, ms", "clients", "limit, handoffs/s", "system", "handoffs/s"}}
+	for _, e := range l.Environments {
+		if e.Contenders == 0 {
+			continue
+		}
+		head := []string{millisText(e.RoundTrip), e.syncText(), count(e.Contenders), stat.Figure(1 / e.Limit().Seconds())}
+		for _, p := range l.Peers {
+			t = append(t, slices.Concat(head, []string{p.Name, e.handoffs(p.Name).Text("")}))
+			clear(head)
+		}
+	}
+	return t.String()
+}
+
+func (e Environment) handoffs(column string) stat.Summary {
+	var rates []float64
+	for _, r := range e.Handoffs {
+		if r.Column == column {
+			rates = append(rates, r.PerSecond)
+		}
+	}
+	return stat.Of(rates)
+}
+
+func millisText(d time.Duration) string { return fmt.Sprint(Milliseconds(d)) }
+
+func (e Environment) syncText() string {
+	if e.SyncSigma != 0 {
+		return millisText(e.Sync) + ", varying"
+	}
+	return millisText(e.Sync)
 }
 
 // quantiles summarizes the rounds of one system at one rate.
