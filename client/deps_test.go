@@ -31,3 +31,18 @@ func TestClientDoesNotImportServer(t *testing.T) {
 		}
 	}
 }
+
+// "go mod tidy" also downloads what the tests of a program's direct imports need.
+func TestClientTestsDoNotImportStorage(t *testing.T) {
+	testutil.SkipRace(t)
+	testutil.Slow(t)
+	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", "-test", ".", "..", "../fence").CombinedOutput()
+	if err != nil {
+		t.Fatalf("go list: %v\n%s", err, out)
+	}
+	for _, storage := range []string{"/etcd/", "bolt\n", "/raft-wal"} {
+		if strings.Contains(string(out), storage) {
+			t.Errorf("a test imports %q, probably through package cluster or testcluster", storage)
+		}
+	}
+}

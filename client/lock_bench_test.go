@@ -3,19 +3,17 @@ package client_test
 import (
 	"context"
 	"fmt"
-	"net"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/cluster"
 )
 
-// BenchmarkKeepAlive renews the locks of one client against three in-process nodes with real disks and
-// loopback connections. One operation is one heartbeat, which a client sends every third of the TTL.
+// BenchmarkKeepAlive renews the locks of one client against a fake node. One operation is one heartbeat,
+// which a client sends every third of the TTL.
 func BenchmarkKeepAlive(b *testing.B) {
-	endpoints := benchCluster(b)
+	endpoints := []string{serve(b, nil).addr}
 	for _, locks := range []int{1, 100, 10_000} {
 		b.Run(fmt.Sprintf("locks=%d", locks), func(b *testing.B) {
 			c, err := client.New(client.Config{Endpoints: endpoints})
@@ -75,27 +73,4 @@ func forEach[T any](all []T, do func(T)) {
 		})
 	}
 	wg.Wait()
-}
-
-// benchCluster starts three nodes and returns their addresses.
-func benchCluster(b *testing.B) (endpoints []string) {
-	b.Helper()
-	var peers []cluster.Peer
-	for i := range 3 {
-		lis, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			b.Fatal(err)
-		}
-		peers = append(peers, cluster.Peer{ID: fmt.Sprintf("n%d", i+1), Addr: lis.Addr().String()})
-		lis.Close()
-	}
-	for _, p := range peers {
-		n, err := cluster.Open(context.Background(), cluster.Config{ID: p.ID, DataDir: b.TempDir(), RaftAddr: p.Addr, GRPCAddr: "127.0.0.1:0", Peers: peers})
-		if err != nil {
-			b.Fatal(err)
-		}
-		b.Cleanup(func() { _ = n.Close() })
-		endpoints = append(endpoints, n.GRPCAddr())
-	}
-	return endpoints
 }
