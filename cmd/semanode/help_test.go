@@ -25,6 +25,9 @@ func TestHelpFitsTheTerminal(t *testing.T) {
 	root := cli.NewRoot("semanode")
 	for cmd := range settings.Commands(root) {
 		widest := help(cmd, 1000)
+		if strings.Contains(widest, "[=true") || strings.Contains(widest, "(default false)") {
+			t.Errorf("the help of %q shows a value for a boolean flag:\n%s", cmd.CommandPath(), widest)
+		}
 		for _, width := range []int{60, 80, 132} {
 			text := help(cmd, width)
 			if !slices.Equal(strings.Fields(text), strings.Fields(widest)) {

@@ -126,5 +126,21 @@ func formatHelp(parent *cobra.Command) {
 
 // wrapFlagHelp makes the help wrap the descriptions of flags at width columns.
 func wrapFlagHelp(root *cobra.Command, width int) {
-	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages ", fmt.Sprintf(".FlagUsagesWrapped %d ", width)))
+	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages ", fmt.Sprintf(" | flagHelp %d ", width)))
+}
+
+func init() { cobra.AddTemplateFunc("flagHelp", flagHelp) } // cobra's table is global and has no mutex
+
+// flagHelp describes flags as pflag does, but without "[=true|false]" after each boolean one.
+func flagHelp(width int, flags *pflag.FlagSet) string {
+	plain := pflag.NewFlagSet("", pflag.ContinueOnError)
+	plain.SortFlags = flags.SortFlags
+	flags.VisitAll(func(f *pflag.Flag) {
+		shown := *f
+		if f.Value.Type() == "bool" {
+			shown.Value = struct{ pflag.Value }{f.Value} // hides the method IsBoolFlag
+		}
+		plain.AddFlag(&shown)
+	})
+	return plain.FlagUsagesWrapped(width)
 }
