@@ -32,6 +32,9 @@ func TestRevocationStopsReleasedClients(t *testing.T) {
 	}
 	var holders []*holder
 	for _, r := range releases {
+		if !isBuilt(r.commit) {
+			continue
+		}
 		add := func(kind string, code int, commandLine func(name, file string) []string) {
 			h := &holder{name: r.commit + "/" + kind, file: filepath.Join(t.TempDir(), "work"), code: code}
 			args := commandLine(h.name, h.file)

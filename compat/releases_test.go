@@ -3,6 +3,7 @@ package compat_test
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -72,14 +73,23 @@ func currentProgram(t *testing.T) string {
 }
 
 // prepared returns the path of a file that the script check has extracted or built. It skips the
-// test if the script did not start it.
+// test if the script did not start it, or has left that version out.
 func prepared(t *testing.T, version, name string) string {
 	t.Helper()
 	dir := os.Getenv("SEMA_RELEASES")
 	if dir == "" {
 		t.Skip("needs the released binaries: run compat/check")
 	}
+	if !isBuilt(version) {
+		t.Skipf("compat/check --quick does not build %s", version)
+	}
 	return filepath.Join(dir, version, name)
+}
+
+// isBuilt reports whether the script check has prepared the programs of a version.
+func isBuilt(version string) bool {
+	selected := os.Getenv("SEMA_QUICK_RELEASES")
+	return selected == "" || strings.Contains(selected, version)
 }
 
 // forHTTPReleases runs a parallel subtest for each release that has the HTTP API.

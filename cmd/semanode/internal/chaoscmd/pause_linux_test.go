@@ -64,7 +64,7 @@ func workUntilResumed(dir string) {
 
 func TestOldHolderRunsWhileSuccessorIsPaused(t *testing.T) {
 	t.Parallel()
-	testutil.Slow(t)
+	testutil.Long(t)
 	dir := t.TempDir()
 	pipes := map[string]*os.File{}
 	for _, name := range []string{"events", "1", "2"} {

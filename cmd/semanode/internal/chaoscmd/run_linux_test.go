@@ -61,7 +61,7 @@ func work(names string) {
 // runUntilConclusive runs the test's worker for as long as it takes each fault to have an effect.
 func runUntilConclusive(t *testing.T, faults []string, check, grants string) (report, error) {
 	t.Helper()
-	testutil.Slow(t)
+	testutil.Long(t)
 	var stdout, stderr testutil.Buffer
 	o := options{command: []string{"env", "GRANTS=" + grants, os.Args[0], "work", "job"}, workers: 3,
 		duration: 5 * time.Minute, check: check, faults: faults, seed: 1}
@@ -175,7 +175,7 @@ func TestPauseWithoutCompetitionHasNoEffect(t *testing.T) {
 
 func TestPauseFindsSuccessorUnderAnyNameOfMultiLock(t *testing.T) {
 	t.Parallel()
-	testutil.Slow(t)
+	testutil.Long(t)
 	var stdout, stderr testutil.Buffer
 	o := options{command: []string{os.Args[0], "work", "own-$SEMA_WORKER,shared"}, workers: 2,
 		duration: 5 * time.Minute, check: "true", faults: []string{"pause"}, seed: 1}
