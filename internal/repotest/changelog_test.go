@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-var releaseList = regexp.MustCompile(`(?m)^releases=\((.*)\)$`)
+var releaseList = regexp.MustCompile(`(?m)^all_releases=\((.*)\)$`)
 
 // The changelog has a section for each release that compat/check lists. As docs/concepts/guarantees.md promises, each section
 // lists the required actions of an upgrade. The oldest release is exempt, because there is no upgrade to it.

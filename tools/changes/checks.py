@@ -30,7 +30,7 @@ FURTHER_STEPS = {
     r"internal/webui/": "webui",
     r"fence/": "postgres",
     r"fence/|(python/semanode|typescript/src)/fence|java/.*(Fence|Statements|Database)|docs/.*/fencing": "fencing",
-    r"typescript/(src/fence|test/layer)|docs/guides/fencing-typescript": "data-layers",
+    r"typescript/(src/fence|test/layer)|docs/guides/fencing-(typescript|python)|.*/test_django_cache": "data-layers",
     r"examples/web/|docs/guides/web\.md": "web",
     r"examples/(chaos|replicated)/": "examples",
     r"examples/chaos/spring/": "spring-chaos",
