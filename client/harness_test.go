@@ -60,6 +60,7 @@ func start(addr string, cfg transport.ServerConfig) (at string, kill func(), err
 		return "", nil, err
 	}
 	server := transport.NewServer(cfg)
+	server.SetServing(true)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -22,9 +22,9 @@ import (
 type leaderSearch struct {
 	running  bool
 	failedAt time.Time // when a call last failed for lack of a leader
-	// confirmed is set from a "no leader" response until a call succeeds. It overrides the health service, because a
-	// reverse proxy can forward a health check to another node than the multiplexed stream.
-	confirmed bool
+	// passedCheck is set while the node passes its health checks, and contradicted if it has since reported "no leader"
+	// to a call. A reverse proxy can forward the checks to another node than the multiplexed stream.
+	passedCheck, contradicted bool
 }
 
 // lostLeader records that n could not complete a call at the leader. confirmed means that n has waited for a leader in
@@ -32,11 +32,14 @@ type leaderSearch struct {
 func (ns *nodes) lostLeader(ctx context.Context, n *node, confirmed bool) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	if ns.configured != 1 || !slices.Contains(ns.endpoints, n) {
+	isOnlyEndpoint := ns.configured == 1 && slices.Index(ns.endpoints, n) == 0 // the others are addresses of its name
+	if !isOnlyEndpoint {
 		return
 	}
 	n.search.failedAt = time.Now()
-	n.search.confirmed = n.search.confirmed || confirmed
+	if confirmed && n.search.passedCheck {
+		n.search.contradicted = true
+	}
 	if !n.search.running {
 		n.search.running = true
 		ns.closing.Go(func() { ns.searchLeader(ctx, n) })
@@ -68,13 +71,20 @@ func (ns *nodes) continueSearch(n *node) bool {
 // needsReplacement reports whether calls depend on n, and n has no leader.
 func (ns *nodes) needsReplacement(ctx context.Context, n *node) bool {
 	ns.mu.Lock()
-	confirmed := n.search.confirmed
 	usesAnother := ns.preferred != nil && ns.preferred != n && ns.preferred.connected()
 	ns.mu.Unlock()
 	if usesAnother {
 		return false
 	}
-	return confirmed || n.health(ctx) == healthv1.HealthCheckResponse_NOT_SERVING
+	health := n.health(ctx)
+
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	n.search.passedCheck = health == healthv1.HealthCheckResponse_SERVING
+	if !n.search.passedCheck {
+		n.search.contradicted = false
+	}
+	return n.search.contradicted || health == healthv1.HealthCheckResponse_NOT_SERVING
 }
 
 // tryReplacement opens another connection to the endpoint of n, and replaces n if only the new one leads to a leader.

@@ -292,7 +292,7 @@ func (ns *nodes) succeeded(n *node, leader string) {
 	defer ns.mu.Unlock()
 	n.avoidUntil = time.Time{}
 	n.hungUntil = time.Time{}
-	n.search.confirmed = false
+	n.search.contradicted = false
 	if ns.preferred == nil && !n.retired {
 		ns.preferred = n
 	}

@@ -190,3 +190,25 @@ func TestBalancedClientOutlastsSlowHealthCheck(t *testing.T) {
 		testutil.Must(t, b.cycle("job", detection+reconnectLimit))
 	})
 }
+
+func TestBalancedWaiterKeepsConnectionWhenMajorityReturns(t *testing.T) {
+	t.Parallel()
+	Run(t, Options{}, func(t *testing.T, c *Cluster) {
+		b := newBalancedClient(t, c, "n1")
+		_, err := c.Client().Acquire(t.Context(), "job", "blocker", time.Hour)
+		testutil.Must(t, err)
+		go func() { _, _ = b.AcquireWait(t.Context(), "job", "waiter", time.Hour, nil) }()
+		c.Kill("n2")
+		c.Kill("n3")
+		time.Sleep(10 * time.Second)
+		c.Start("n2")
+		c.Leader()
+		time.Sleep(500 * time.Millisecond)
+
+		b.dials.Store(0)
+		time.Sleep(10 * time.Second)
+		if got := b.dials.Load(); got != 0 {
+			t.Errorf("the client opened %d connections although its node had a leader", got)
+		}
+	})
+}
