@@ -61,8 +61,8 @@ def _rejecting_queries(connection: BaseDatabaseWrapper, fenced_alias: str) -> It
     def reject(*query: object) -> NoReturn:
         raise InvalidRequest(
             f"cannot query the database {connection.alias!r}, because the token check protects only {fenced_alias!r}: "
-            f"add .using({fenced_alias!r}) or change the router. If the lock does not protect this data, pass "
-            f"allow=[{connection.alias!r}] to fenced_atomic"
+            f"add .using({fenced_alias!r}) or change the router. If that database is not a replica and the lock does "
+            f"not protect its data, pass allow=[{connection.alias!r}] to fenced_atomic"
         )
 
     was_closed = connection.connection is None
