@@ -506,7 +506,8 @@
                 <configuration>
                   <failOnWarning>${werror}</failOnWarning>
                   <compilerArgs>
-                    <arg>-Xlint:all</arg>
+                    <!-- The class files of Hibernate use annotations from a library that it does not depend on. -->
+                    <arg>-Xlint:all,-classfile</arg>
                     <arg>-XDcompilePolicy=simple</arg>
                     <arg>--should-stop=ifError=FLOW</arg>
                     <arg>-Xplugin:ErrorProne -XepOpt:NullAway:OnlyNullMarked=true</arg>

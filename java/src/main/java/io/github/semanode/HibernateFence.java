@@ -2,17 +2,21 @@ package io.github.semanode;
 
 import jakarta.persistence.CacheRetrieveMode;
 import jakarta.persistence.EntityManager;
-import java.lang.reflect.Field;
-import java.lang.reflect.InaccessibleObjectException;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.stream.Stream;
 import org.hibernate.SessionEventListener;
+import org.hibernate.bytecode.enhance.spi.LazyPropertyInitializer;
 import org.hibernate.engine.spi.CascadeStyle;
 import org.hibernate.engine.spi.EntityEntry;
+import org.hibernate.engine.spi.EntityUniqueKey;
 import org.hibernate.engine.spi.PersistenceContext;
 import org.hibernate.engine.spi.SessionImplementor;
+import org.hibernate.persister.entity.EntityPersister;
+import org.hibernate.proxy.HibernateProxy;
+import org.hibernate.type.ComponentType;
+import org.hibernate.type.EntityType;
 import org.hibernate.type.OneToOneType;
 import org.hibernate.type.Type;
 
@@ -117,10 +121,7 @@ final class HibernateFence {
 
     private void refreshEntities(Hold hold) {
         List<Object> entities = entries().map(Map.Entry::getKey).toList();
-        if (entities.isEmpty()) {
-            return;
-        }
-        clearUniqueKeyCache(hold);
+        entities.forEach(this::forgetTargets);
         for (Object entity : entities) {
             session.refresh(entity);
         }
@@ -137,27 +138,48 @@ final class HibernateFence {
 
     /**
      * The session caches the targets of associations by unique key, as for the inverse side of a one-to-one, so a
-     * refresh would find a former target. Refreshing that target first does not help if the cache has its proxy, and
-     * Hibernate's only method that clears the cache also detaches all entities.
+     * refresh would find a former target. Refreshing that target first does not help if the cache has its proxy.
      */
-    private void clearUniqueKeyCache(Hold hold) {
-        PersistenceContext context = session.getPersistenceContext();
-        try {
-            // The names are constants so that the builder of a native image can resolve them.
-            Field field = Class.forName("org.hibernate.engine.internal.StatefulPersistenceContext")
-                    .getDeclaredField("entitiesByUniqueKey");
-            field.setAccessible(true);
-            Map<?, ?> cache = (Map<?, ?>) field.get(context);
-            if (cache != null) {
-                cache.clear();
+    private void forgetTargets(Object entity) {
+        EntityPersister persister = session.getEntityPersister(null, entity);
+        Object id = persister.getIdentifier(entity, session);
+        forgetTargets(id, persister.getPropertyTypes(), persister.getValues(entity));
+    }
+
+    private void forgetTargets(Object ownerId, Type[] types, Object[] values) {
+        for (int i = 0; i < types.length; i++) {
+            Object value = values[i];
+            boolean isLoaded = value != null && !LazyPropertyInitializer.UNFETCHED_PROPERTY.equals(value);
+            if (!isLoaded) {
+                continue;
             }
-        } catch (ReflectiveOperationException | InaccessibleObjectException e) {
-            InvalidRequestException unsupported = new InvalidRequestException(
-                    "JpaFence.advance cannot refresh loaded entities with this build of Hibernate: roll back, and"
-                            + " load them after the token check",
-                    hold.name());
-            unsupported.initCause(e);
-            throw unsupported;
+            if (types[i] instanceof ComponentType embedded) {
+                forgetTargets(ownerId, embedded.getSubtypes(), embedded.getPropertyValues(value));
+            } else if (types[i] instanceof EntityType association) {
+                forgetTarget(ownerId, association, value);
+            }
+        }
+    }
+
+    @SuppressWarnings("removal") // Hibernate 6.6 and 7.4 build their own keys with getPropertyType
+    private void forgetTarget(Object ownerId, EntityType association, Object target) {
+        String property = association.getRHSUniqueKeyPropertyName();
+        boolean isUnloaded = target instanceof HibernateProxy proxy
+                && proxy.getHibernateLazyInitializer().isUninitialized();
+        if (property == null || isUnloaded) {
+            return;
+        }
+        PersistenceContext context = session.getPersistenceContext();
+        EntityPersister persister = association.getAssociatedEntityPersister(session.getFactory());
+        Object value =
+                association.isOneToOne() ? ownerId : persister.getPropertyValue(context.unproxy(target), property);
+        if (value == null) {
+            return;
+        }
+        EntityUniqueKey key = new EntityUniqueKey(
+                persister.getEntityName(), property, value, persister.getPropertyType(property), session.getFactory());
+        if (context.getEntity(key) != null) {
+            context.addEntity(key, null); // there is no method that removes a key
         }
     }
 

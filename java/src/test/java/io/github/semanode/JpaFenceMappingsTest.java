@@ -42,6 +42,8 @@ final class JpaFenceMappingsTest extends RealNodeFixture {
         long id;
 
         Long code;
+        Long aisle;
+        Long bay;
 
         @OneToOne(fetch = FetchType.LAZY)
         Customer customer;
@@ -98,6 +100,17 @@ final class JpaFenceMappingsTest extends RealNodeFixture {
         Cart cart;
     }
 
+    @Entity(name = "label")
+    static class Label {
+        @Id
+        long id;
+
+        @ManyToOne(fetch = FetchType.LAZY)
+        @JoinColumn(name = "aisle", referencedColumnName = "aisle")
+        @JoinColumn(name = "bay", referencedColumnName = "bay")
+        Cart cart;
+    }
+
     @Entity(name = "note")
     static class Note {
         @Id
@@ -138,7 +151,7 @@ final class JpaFenceMappingsTest extends RealNodeFixture {
     static void createDatabase() throws SQLException {
         database = new Database(Database.Server.POSTGRES);
         Configuration configuration = new Configuration();
-        List.of(Cart.class, Customer.class, Guest.class, Coupon.class, Note.class)
+        List.of(Cart.class, Customer.class, Guest.class, Coupon.class, Label.class, Note.class)
                 .forEach(configuration::addAnnotatedClass);
         configuration.getProperties().put("jakarta.persistence.nonJtaDataSource", database.dataSource());
         configuration.setProperty("hibernate.hbm2ddl.auto", "create-only");
@@ -146,6 +159,7 @@ final class JpaFenceMappingsTest extends RealNodeFixture {
         database.execute("INSERT INTO customer (id) VALUES (1)");
         database.execute("INSERT INTO guest (id, pages) VALUES (1, 0)");
         database.execute("INSERT INTO coupon (id) VALUES (1)");
+        database.execute("INSERT INTO label (id) VALUES (1)");
         database.execute("INSERT INTO cart (id) VALUES (1), (2)");
         database.execute("INSERT INTO note (id, body) VALUES (1, '')");
     }
@@ -176,6 +190,7 @@ final class JpaFenceMappingsTest extends RealNodeFixture {
         List<Named<Function<Session, Cart>>> reads = List.of(
                 named("one-to-one", s -> s.find(Customer.class, 1L).getCart()),
                 named("embedded one-to-one", s -> s.find(Guest.class, 1L).getCart()),
+                named("many-to-one by two columns", s -> s.find(Label.class, 1L).cart),
                 named("many-to-one by a unique key", s -> s.find(Coupon.class, 1L).cart));
         List<Named<Consumer<Session>>> preloads = List.of(
                 named("parent first", s -> {}),
@@ -233,12 +248,15 @@ final class JpaFenceMappingsTest extends RealNodeFixture {
 
     private static void assignCart(long id) throws SQLException {
         unassignCart();
-        database.execute("UPDATE cart SET code = 7, customer_id = 1, guest_id = 1 WHERE id = " + id);
+        database.execute(
+                "UPDATE cart SET code = 7, aisle = 3, bay = 4, customer_id = 1, guest_id = 1 WHERE id = " + id);
         database.execute("UPDATE coupon SET cart_code = 7");
+        database.execute("UPDATE label SET aisle = 3, bay = 4");
     }
 
     private static void unassignCart() throws SQLException {
         database.execute("UPDATE coupon SET cart_code = NULL");
-        database.execute("UPDATE cart SET code = NULL, customer_id = NULL, guest_id = NULL");
+        database.execute("UPDATE label SET aisle = NULL, bay = NULL");
+        database.execute("UPDATE cart SET code = NULL, aisle = NULL, customer_id = NULL, guest_id = NULL");
     }
 }
