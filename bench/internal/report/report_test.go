@@ -143,6 +143,26 @@ func TestLatencyTable(t *testing.T) {
 	wantLine(t, l.Table(), "|  |  |  |  | etcd | 12.0 | 20.0 |")
 }
 
+func TestHandoffTable(t *testing.T) {
+	l := report.Latency{
+		Peers: []report.About{{Name: "Sema"}, {Name: "etcd"}},
+		Environments: []report.Environment{
+			{RoundTrip: time.Millisecond, Sync: 4 * time.Millisecond, Contenders: 8, Handoffs: []report.HandoffRun{
+				{Column: "Sema", PerSecond: 100},
+				{Column: "etcd", PerSecond: 45},
+				{Column: "Sema", PerSecond: 110},
+			}},
+			{RoundTrip: 30 * time.Millisecond},
+		},
+	}
+	got := l.HandoffTable()
+	wantLine(t, got, "| 1 | 4 | 8 | 167 | Sema | 105 (100 to 110) |")
+	wantLine(t, got, "|  |  |  |  | etcd | 45.0 |")
+	if strings.Contains(got, "| 30 |") {
+		t.Errorf("the table has a row for an environment without contenders:\n%s", got)
+	}
+}
+
 func TestLatencyDetectsBusyMachine(t *testing.T) {
 	for want, background := range map[bool][]float64{false: {0, 0.02, 1}, true: {0, 0.5, 1}} {
 		l := report.Latency{Environments: []report.Environment{{Background: background}}}
