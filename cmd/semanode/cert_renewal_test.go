@@ -137,6 +137,34 @@ func TestGatewayCertificateCannotJoin(t *testing.T) {
 	}
 }
 
+func TestCertNodeReplacesOtherRolesOnlyWithForce(t *testing.T) {
+	t.Parallel()
+	const warning = "now lets its owner join the cluster"
+	for _, kind := range []string{"client", "gateway"} {
+		d := newCertDir(t)
+		d.cert(kind + " a").mustSucceed(t)
+		before := contents(t, d.dir)
+		for _, command := range []string{"node a", "node a --keep"} {
+			if r := d.cert(command); r.code != exitUsage || !strings.Contains(r.stderr, "belongs to a client or a gateway") {
+				t.Errorf("cert %s after cert %s: got %+v, want a usage error that names the role", command, kind, r)
+			}
+			expectUnchanged(t, before, contents(t, d.dir))
+		}
+
+		expectContains(t, d.cert("node a --force").stderr, warning)
+		must(t, transport.CheckNode(d.load("a")))
+
+		for _, command := range []string{"node a --force", kind + " a --force", kind + " a --keep"} {
+			if r := d.cert(command); r.code != exitOK || strings.Contains(r.stderr, warning) {
+				t.Errorf("cert %s: got %+v, want success without the warning", command, r)
+			}
+		}
+		if transport.CheckNode(d.load("a")) == nil {
+			t.Errorf("cert %s --force left a node certificate", kind)
+		}
+	}
+}
+
 const tlsFilesRejected = "TLS files rejected"
 
 // The warning covers every file of both ports, and does not change the exit code.

@@ -199,6 +199,12 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 		return settings.Invalid("name", r.Name,
 			"1 to 64 of a-z A-Z 0-9 . _ - @, not %q, and not ending in -key, which is reserved for key files", caName)
 	}
+	path, _ := f.paths(r.Name)
+	promotes := f.promotesToNode(r)
+	if promotes && !f.force {
+		return exit.Usagef("%s already exists and belongs to a client or a gateway: renew it with \"cert client\" or "+
+			"\"cert gateway\", or use --force to let its owner join the cluster", path)
+	}
 	ca, caKey := f.paths(caName)
 	f.ca = cmp.Or(f.ca, ca)
 	f.caKey = cmp.Or(f.caKey, caKey)
@@ -234,6 +240,10 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 	}
 	if err := f.write(cmd, r.Name, pair); err != nil {
 		return err
+	}
+	if promotes {
+		cmd.PrintErrf("semanode: %s belonged to a client or a gateway, and now lets its owner join the cluster; "+
+			"if you meant to renew it, run \"cert client\" or \"cert gateway\" with --force\n", path)
 	}
 	if len(previous) > 0 {
 		cmd.PrintErrf("semanode: the new certificate %s these hosts of the previous one: %q\n", action, previous)

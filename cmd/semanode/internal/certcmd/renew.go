@@ -13,6 +13,7 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/network/pki"
 	"github.com/semanode/sema/transport"
 )
@@ -50,6 +51,18 @@ func (f *certFlags) isCurrent(cmd *cobra.Command, r pki.Request) (bool, error) {
 			path, output.Time(cert.NotAfter), err)
 	}
 	return true, nil
+}
+
+// promotesToNode reports whether r would replace the certificate of a client or a gateway with that of a node.
+func (f *certFlags) promotesToNode(r pki.Request) bool {
+	path, _ := f.paths(r.Name)
+	old, err := readCertificates(path)
+	if err != nil {
+		return false // a missing or damaged certificate has no role
+	}
+	isNode := r.Server && r.Client
+	wasNode := identity.HasUsage(old[0], x509.ExtKeyUsageServerAuth) && identity.HasUsage(old[0], x509.ExtKeyUsageClientAuth)
+	return isNode && !wasNode
 }
 
 func unreadable(err error) bool { return errors.As(err, new(*fs.PathError)) }
