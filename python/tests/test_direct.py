@@ -208,6 +208,20 @@ async def test_slow_node_gets_no_direct_tries(general: list[str]) -> None:
         assert general == ["acquire", "release"]
 
 
+@pytest.mark.parametrize("failure", [SILENCE, CLOSE], ids=["overdue", "closed"])
+async def test_failure_on_the_io_thread_closes_idle_direct_connections(failure: bytes, general: list[str]) -> None:
+    """A failed or overdue try of the I/O thread also closes the idle direct connections to its address.
+
+    Motivation: behind a load balancer, they lead to the node that the client has just left.
+    """
+    async with scripted(granted(1), released(1), failure, REFUSED, granted(2), released(2)) as (node, client):
+        await asyncio.to_thread(cycle, client)
+        assert not await client.lock("a", wait=0).acquire_async()
+        before = node.connections
+        assert await asyncio.to_thread(cycle, client) == 2
+        assert node.connections == before + 1 and general == ["acquire"]
+
+
 async def test_slow_connection_is_kept_for_the_next_try(monkeypatch: pytest.MonkeyPatch, general: list[str]) -> None:
     """A direct connection that took over 125 ms to open is kept for the next try.
 

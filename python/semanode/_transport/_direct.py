@@ -12,7 +12,6 @@ import asyncio
 import sys
 import traceback
 from collections.abc import Callable
-from contextlib import suppress
 from typing import Any, TypeVar
 
 from semanode import _credentials
@@ -162,7 +161,7 @@ class _Route:
 
     def __init__(self, node: Node, limits: Limits) -> None:
         self.node = node
-        self.idle: list[BlockingConnection] = []
+        self.idle = node.origin.idle_blocking
         self._limits = limits
         self._closed = False
         self._request_starts: dict[tuple[str, str | None], bytes] = {}
@@ -212,11 +211,8 @@ class _Route:
             self.close()
 
     def close(self) -> None:
-        """Close the connections explicitly, because a free-threaded build defers finalizing another thread's objects."""
         self._closed = True
-        with suppress(IndexError):
-            while True:
-                self.idle.pop().close()
+        self.node.origin.close_idle_blocking()
 
 
 def _from_signal_handler(error: BaseException) -> bool:

@@ -10,6 +10,7 @@ from contextlib import asynccontextmanager, suppress
 from semanode._endpoint import Endpoint
 from semanode._runtime import _clock, _native, _process
 from semanode._runtime._limits import Limits
+from semanode._transport._blocking import BlockingConnection
 from semanode._transport._connections import Connection, Pool
 from semanode._transport._response import MAX_HEAD, HTTPError, Response, as_http_error, describe
 from semanode._transport._tls import TLS
@@ -36,6 +37,8 @@ class Origin:
         self._server_name = server_name or host
         self._pool = Pool(limits)
         self._in_use: set[Connection] = set()
+        self.idle_blocking: list[BlockingConnection] = []
+        """The idle connections of direct tries. Any thread may append or pop one."""
 
     @asynccontextmanager
     async def request(
@@ -122,6 +125,14 @@ class Origin:
 
     def close_idle(self) -> None:
         self._pool.clear()
+        self.close_idle_blocking()
+
+    def close_idle_blocking(self) -> None:
+        """Close the idle connections of direct tries. Any thread may call this."""
+        # Dropping them is not enough, because a free-threaded build defers finalizing another thread's objects.
+        with suppress(IndexError):
+            while True:
+                self.idle_blocking.pop().close()
 
     async def _connect(self, within: float) -> Connection:
         try:
