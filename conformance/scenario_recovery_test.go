@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/conformance/internal/nodes"
+	"github.com/semanode/sema/internal/network/proxy"
 )
 
 var allRecoveries = flag.Bool("all-recoveries", false, "run the Recovery scenarios for every fault and route, "+
@@ -21,7 +22,8 @@ const (
 	directCycles = 10
 )
 
-// recoveryScenarios returns a scenario for each fault, each role of the faulty node, and each route to the cluster.
+// recoveryScenarios returns a scenario for each fault, each role of the faulty node, and each route to the cluster,
+// and one for a node that slows down first.
 func recoveryScenarios() (all []scenario) {
 	faults := []struct {
 		name   string
@@ -42,6 +44,9 @@ func recoveryScenarios() (all []scenario) {
 				all = append(all, scenario{name: "Recovery" + name, run: run, target: role})
 			}
 		}
+	}
+	if *allRecoveries {
+		all = append(all, scenario{name: "RecoveryAfterSlowdown", run: recoveryAfterSlowdown, target: nodes.Follower, cluster: balanced})
 	}
 	return all
 }
@@ -65,23 +70,62 @@ func recovery(role nodes.Role, inject func(*nodes.Cluster, context.Context) erro
 			s.cluster.Balancer().Rotate(all[1], all[2])
 		}
 		s.rival(job).release() // the majority has a leader
-
-		// A new process has only the order of its endpoints to go by.
-		canAvoidNode := behindBalancer || !s.config.ProcessPerLock
-		for cycle := range detourCycles + directCycles {
-			owner := s.uniqueID("next") + ".owner"
-			reachedTarget := watchRequests(owner, s.cluster.Target())
-			reachedOthers := watchRequests(owner, all[1:]...)
-			c.acquire(job, options{owner: owner, tryOnce: cycle%2 == 1}).release()
-			if !reachedOthers() {
-				s.failf("acquire %d after the fault succeeded, but no proxy of a working node saw it", cycle+1)
-			}
-			if reachedTarget() && canAvoidNode && cycle >= detourCycles {
-				s.failf("acquire %d after the fault still went to the faulty node", cycle+1)
-			}
-			s.sleep(200 * time.Millisecond)
-		}
+		c.requireRecovery(200 * time.Millisecond)
 	}
+}
+
+// recoveryAfterSlowdown: a client that has left a node does not return to it once responses are fast again. The Python
+// client has connections that it does not use for 5 s after a slow response.
+func recoveryAfterSlowdown(s *scene) {
+	all := s.cluster.Nodes()
+	s.cluster.Balancer().Rotate(s.cluster.Target())
+	c := s.open(s.driver, s.cluster.Endpoints())
+	holder := c.acquire(job, options{}).awaitAcquired()
+	s.sleep(time.Second) // Python no longer releases on the connection of the acquire
+
+	slow := s.network().Inject(proxy.Fault{Responses: proxy.Delay, Latency: 200 * time.Millisecond})
+	holder.release()
+	s.awaitHit(slow)
+
+	s.cluster.Separate(s.cluster.Target())
+	s.cluster.Balancer().Rotate(all[1], all[2])
+	c.requireRecovery(500 * time.Millisecond)
+}
+
+// requireRecovery runs lock cycles with a pause after each. All must succeed, and the client must leave the target.
+func (c *client) requireRecovery(pause time.Duration) {
+	s := c.scene
+	behindBalancer := len(s.cluster.Balancers()) > 0
+	// A new process has only the order of its endpoints to go by.
+	canAvoidNode := behindBalancer || !s.config.ProcessPerLock
+	// Behind a load balancer, a client may use new connections for a while, and has no sign of the fault until it uses an
+	// old one. The count of cycles then starts there.
+	mayBeUnaware := behindBalancer
+	start := 0
+	for cycle := 0; cycle < start+detourCycles+directCycles; cycle++ {
+		reachedTarget := c.cycleReachesTarget(cycle)
+		if reachedTarget && mayBeUnaware {
+			mayBeUnaware = false
+			start = cycle
+		}
+		if reachedTarget && canAvoidNode && cycle >= start+detourCycles {
+			s.failf("acquire %d after the fault still went to the faulty node", cycle+1)
+		}
+		s.sleep(pause)
+	}
+}
+
+// cycleReachesTarget acquires and releases a lock, and reports whether a try of the acquire went to the target.
+func (c *client) cycleReachesTarget(cycle int) bool {
+	s := c.scene
+	owner := s.uniqueID("next") + ".owner"
+	reachedTarget := watchRequests(owner, s.cluster.Target())
+	reachedOthers := watchRequests(owner, s.cluster.Nodes()[1:]...)
+	c.acquire(job, options{owner: owner, tryOnce: cycle%2 == 1}).release()
+	if !reachedOthers() {
+		s.failf("acquire %d after the fault succeeded, but no proxy of a working node saw it", cycle+1)
+	}
+	return reachedTarget()
 }
 
 // fillConnectionPool makes the client open all the connections that a busy program would have.
