@@ -165,6 +165,34 @@ func TestCertNodeReplacesOtherRolesOnlyWithForce(t *testing.T) {
 	}
 }
 
+func TestCertClientWarnsIfItKeepsAnotherRole(t *testing.T) {
+	t.Parallel()
+	for kind, warning := range map[string]string{"node": "lets its owner join the cluster", "gateway": "cannot identify a client"} {
+		d := newCertDir(t)
+		d.cert(kind + " a").mustSucceed(t)
+		mustBeSilent := func(command string) {
+			t.Helper()
+			if r := d.cert(command); r.code != exitOK || r.stderr != "" {
+				t.Errorf("cert %s: got %+v, want success without a warning", command, r)
+			}
+		}
+		mustBeSilent(kind + " a --keep")
+
+		before := contents(t, d.dir)
+		r := d.cert("client a --keep")
+		if r.code != exitOK {
+			t.Errorf("cert client --keep after cert %s: got %+v, want success", kind, r)
+		}
+		expectContains(t, r.stderr, warning, "--force")
+		expectUnchanged(t, before, contents(t, d.dir))
+
+		if r := d.cert("client a --force"); r.code != exitOK {
+			t.Errorf("cert client --force after cert %s: got %+v, want success", kind, r)
+		}
+		mustBeSilent("client a --keep")
+	}
+}
+
 const tlsFilesRejected = "TLS files rejected"
 
 // The warning covers every file of both ports, and does not change the exit code.

@@ -221,6 +221,7 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 		return err
 	}
 	if kept {
+		f.warnIfNotForClient(cmd, r)
 		return f.print(cmd, r.Name)
 	}
 	authority, err := f.authority()

@@ -65,6 +65,26 @@ func (f *certFlags) promotesToNode(r pki.Request) bool {
 	return isNode && !wasNode
 }
 
+// warnIfNotForClient warns if r is for a client, but the existing certificate is that of a node or a gateway. Replacing it
+// early could break the server that uses it.
+func (f *certFlags) warnIfNotForClient(cmd *cobra.Command, r pki.Request) {
+	if r.Server {
+		return
+	}
+	path, _ := f.paths(r.Name)
+	old, err := readCertificates(path)
+	if err != nil {
+		return // a missing or damaged certificate has no role
+	}
+	const advice = "choose another name, or use --force to replace it with a client's"
+	switch {
+	case transport.CheckNode(old[0]) == nil:
+		cmd.PrintErrf("semanode: %s is a node's certificate, and lets its owner join the cluster: %s\n", path, advice)
+	case !identity.HasUsage(old[0], x509.ExtKeyUsageClientAuth):
+		cmd.PrintErrf("semanode: %s is a gateway's certificate, and cannot identify a client: %s\n", path, advice)
+	}
+}
+
 func unreadable(err error) bool { return errors.As(err, new(*fs.PathError)) }
 
 // previousHosts returns the hosts that r lacks but the certificate that it replaces has. It omits the node name, which
