@@ -232,7 +232,7 @@ func (g *group) reap() {
 		switch {
 		case err == syscall.EINTR:
 			continue
-		case err == syscall.ECHILD && g.reaped: // no children are left, inside or outside the group
+		case err == syscall.ECHILD && g.reaped && adoptsOrphans: // no descendants are left, inside or outside the group
 			g.gone = true
 			return
 		case err != nil || pid == 0:

@@ -20,6 +20,10 @@ func newTripwire() tripwire { return nil }
 
 func (tripwire) arm(int) {}
 
+// adoptsOrphans reports whether [adoptOrphans] is implemented. Without it, the command's group can have processes although
+// this process has no children.
+const adoptsOrphans = false
+
 // adoptOrphans does nothing: init adopts orphans.
 func adoptOrphans() {}
 

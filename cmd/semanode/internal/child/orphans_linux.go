@@ -40,6 +40,9 @@ func hasChildren() bool {
 	return unix.Waitid(unix.P_ALL, 0, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) != unix.ECHILD
 }
 
+// adoptsOrphans reports whether [adoptOrphans] is implemented.
+const adoptsOrphans = true
+
 // adoptOrphans makes this process the parent of the processes that the command leaves behind, so that
 // it can reap them. In a container, no other process may do so.
 func adoptOrphans() {
