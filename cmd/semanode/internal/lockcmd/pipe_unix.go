@@ -10,7 +10,8 @@ import (
 
 // readerGone reports whether file is a pipe whose reader has gone.
 func readerGone(file *os.File) bool {
-	state := []unix.PollFd{{Fd: int32(file.Fd())}}
+	// macOS reports a hangup only together with an event that was requested.
+	state := []unix.PollFd{{Fd: int32(file.Fd()), Events: unix.POLLOUT}}
 	n, err := unix.Poll(state, 0)
 	return err == nil && n > 0 && state[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0
 }
