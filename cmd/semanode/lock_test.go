@@ -46,7 +46,7 @@ func (l *locks) lockVia(by []string, name string, flags []string, script string)
 	file := filepath.Join(l.t.TempDir(), "file")
 	args := append([]string{"lock", name, "--endpoints", l.endpoints}, flags...)
 	p := prepare(l.t, by, nil, append(args, "--", "sh", "-c", script, "sh", file)...)
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // not attached to the terminal of the tests
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // signals to its group must not reach the tests
 	p.begin()
 	return &lockProcess{p, file}
 }

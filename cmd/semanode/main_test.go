@@ -16,6 +16,7 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/testutil/supervisor"
 )
 
 // asSemanode is an environment entry that makes the test binary run as semanode. Tests thus start real
@@ -32,6 +33,7 @@ func TestMain(m *testing.M) {
 	if key, value, _ := strings.Cut(asSemanode, "="); os.Getenv(key) == value {
 		os.Exit(childMain())
 	}
+	supervisor.Isolate()
 	flag.Parse()
 	unignoreSignals()
 	setParallelism()

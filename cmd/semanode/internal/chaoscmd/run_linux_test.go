@@ -16,6 +16,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/testutil/supervisor"
 )
 
 func TestMain(m *testing.M) {
@@ -25,6 +26,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == "work-until-resumed" {
 		workUntilResumed(os.Args[2])
 	}
+	supervisor.Isolate()
 	os.Exit(m.Run())
 }
 
