@@ -26,11 +26,20 @@ func expectContains(t testing.TB, text string, parts ...string) {
 // slowStart matches the warning that any command prints if a busy machine delays its first connection for seconds.
 var slowStart = regexp.MustCompile(`^` + noResponse + `.*\(the address does not respond: .*\n`)
 
+// lowFileLimit matches the warning of a server on a machine with a low limit on open files.
+var lowFileLimit = regexp.MustCompile(`(?m)^.*open file limit is low.*\n`)
+
+// portableStderr returns stderr without the warnings that depend on the machine.
+func (r result) portableStderr() string {
+	stderr := lowFileLimit.ReplaceAllString(r.stderr, "")
+	return slowStart.ReplaceAllString(stderr, "")
+}
+
 // mustFail checks that a command failed with this exit code and one line on stderr. It returns that
 // line without its prefix.
 func (r result) mustFail(t testing.TB, code int) string {
 	t.Helper()
-	line, rest, ended := strings.Cut(slowStart.ReplaceAllString(r.stderr, ""), "\n")
+	line, rest, ended := strings.Cut(r.portableStderr(), "\n")
 	text, ok := strings.CutPrefix(line, "semanode: ")
 	if r.code != code || !ok || !ended || rest != "" {
 		t.Fatalf("want exit code %d and one line that starts with \"semanode: \", got code %d and %q", code, r.code, r.stderr)
@@ -41,7 +50,7 @@ func (r result) mustFail(t testing.TB, code int) string {
 // mustSucceed checks that a command succeeded with nothing on stderr, and returns its output.
 func (r result) mustSucceed(t testing.TB) string {
 	t.Helper()
-	if r.code != exitOK || slowStart.ReplaceAllString(r.stderr, "") != "" {
+	if r.code != exitOK || r.portableStderr() != "" {
 		t.Fatalf("want exit code 0 and nothing on stderr, got code %d, stdout %q, stderr %q", r.code, r.stdout, r.stderr)
 	}
 	return r.stdout

@@ -36,7 +36,7 @@ func writeProgram(t testing.TB, path, text string) {
 // tests kill processes but never cut the power. Programs may not be executable there. Benchmarks get a real disk.
 func dataDir(t testing.TB) string {
 	t.Helper()
-	parent := memoryDir()
+	parent := dataParent()
 	if parent == "" || benchmarking() {
 		return t.TempDir()
 	}

@@ -26,7 +26,7 @@ func TestMultiLockExportsEveryName(t *testing.T) {
 	self := `S="` + os.Args[0] + `"; export ` + asSemanode + ` SEMANODE_ENDPOINTS="` + l.endpoints + `"; `
 	_, other := shell{t, l.endpoints}.json("acquire", "pool", "--permits", "8", "--ttl", "1h")
 	flags := strings.Fields("--owner me --also pool --permits 8 --weight 2 --also doc --shared")
-	show := `env | grep -E "^SEMA_(FENCE|SLOT|HOLDS)" | LC_ALL=C sort | sed -E "s,([=/])$SEMA_TOKEN\b,\1T,g" | tr "\n" ";"`
+	show := `env | grep -E "^SEMA_(FENCE|SLOT|HOLDS)" | LC_ALL=C sort | sed -E "s,([=/])$SEMA_TOKEN([^0-9]|\$),\1T\2,g" | tr "\n" ";"`
 	l.lock("a", flags, show).want(exitOK, "SEMA_FENCE=T;SEMA_FENCE_2=T,"+other["token"].(string)+
 		";SEMA_FENCE_3=T;SEMA_HOLDS=a/T/me pool/T/me doc/T/me;SEMA_SLOT=0;SEMA_SLOTS=0;SEMA_SLOTS_2=1,2;SEMA_SLOT_2=1;")
 	l.wantFree("a")

@@ -292,12 +292,12 @@ func TestKilledLockSparesRestOfPipeline(t *testing.T) {
 // exit.
 func TestDetachedProcessesOutliveLock(t *testing.T) {
 	t.Parallel()
-	needPrograms(t, "setsid", "timeout")
+	needPrograms(t, "setsid")
 	for name, tc := range map[string]struct {
 		detach string
 		end    func(*runner)
 	}{
-		"group, exit":     {"timeout 120", func(r *runner) { r.stdin.Close() }},
+		"group, exit":     {inNewGroup, func(r *runner) { r.stdin.Close() }},
 		"session, exit":   {"setsid", func(r *runner) { r.stdin.Close() }},
 		"session, loss":   {"setsid", func(r *runner) { r.loseLock() }},
 		"session, killed": {"setsid", func(r *runner) { r.signal(syscall.SIGKILL) }},

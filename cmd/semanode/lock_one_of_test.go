@@ -37,8 +37,9 @@ func TestOneOfInNestedCommands(t *testing.T) {
 	l := startLocks(t)
 	self := `S="` + os.Args[0] + `"; export ` + asSemanode + ` SEMANODE_ENDPOINTS="` + l.endpoints + `" SEMANODE_ONE_OF=rig/a; "$S" `
 	pool := strings.Join(rigs(""), " ")
-	l.lock("rig/a", nil, self+"lock rigs -q "+pool+" printenv SEMA_NAME </dev/stdin").want(exitOK, "rig/b\n")
-	l.lock("rigs", rigs("-q"), self+"lock other -q printenv SEMA_NAME </dev/stdin").want(exitOK, "other\n")
+	const printName = `-- sh -c 'echo "$SEMA_NAME"' </dev/stdin`
+	l.lock("rig/a", nil, self+"lock rigs -q "+pool+" "+printName).want(exitOK, "rig/b\n")
+	l.lock("rigs", rigs("-q"), self+"lock other -q "+printName).want(exitOK, "other\n")
 	for _, inner := range []string{"lock rigs " + pool + " true", "acquire rigs --wait 1h " + pool} {
 		l.lock("rigs", nil, self+inner+" </dev/stdin").want(exitSelfDeadlock, "", `"rigs" is held by`)
 		l.lock("rig/a", []string{"--also", "rig/b"}, self+inner+" </dev/stdin").want(exitSelfDeadlock, "", `"rig/b" is held by`)

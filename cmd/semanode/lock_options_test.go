@@ -69,7 +69,7 @@ func TestLockExportsSlotsAndFence(t *testing.T) {
 	l.lock("env", nil, printSlots).want(exitOK, "0 0 alone\n")
 	l.lock("env", []string{"--permits", "4", "--weight", "2"}, printSlots).want(exitOK, "0 0,1 alone\n")
 	l.lock("env", []string{"--permits", "4"}, self+`"$S" lock env --permits 4 -- sh -c '`+printSlots+`' </dev/stdin`).want(exitOK, "1 1 \n")
-	l.lock("env", []string{"--permits", "4"}, self+`"$S" lock env --permits 4 -- sh -c '"$S" get env | grep "token:  $SEMA_TOKEN" | wc -l' </dev/stdin`).want(exitOK, "1\n")
+	l.lock("env", []string{"--permits", "4"}, self+`"$S" lock env --permits 4 -- sh -c '"$S" get env | grep -c "token:  $SEMA_TOKEN"' </dev/stdin`).want(exitOK, "1\n")
 	l.lock("env", nil, self+`"$S" lock env/read --shared -- sh -c '`+printSlots+`' </dev/stdin`).want(exitOK, "none none alone\n")
 }
 

@@ -13,7 +13,7 @@ import (
 func TestServeWarnsAboutLowOpenFileLimit(t *testing.T) {
 	t.Parallel()
 	var limit syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil || limit.Cur < 12_000 {
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil || limit.Cur < 13_000 {
 		t.Skipf("the open file limit of the test process is only %d", limit.Cur)
 	}
 	const warning = "open file limit is low"

@@ -89,7 +89,7 @@ func TestStatusFaultTolerantWithOneNodeOrNone(t *testing.T) {
 		return runInProcess(t, nil, append([]string{"status", "--fault-tolerant"}, args...)...).mustFail(t, exitFailed)
 	}
 	expectContains(t, check("--endpoints", loopback.FreeAddr(), "--rpc-timeout", "100ms"), "the state of the cluster is unknown")
-	expectContains(t, check("--data-dir", t.TempDir()), "no node is running", "use --endpoints")
+	expectContains(t, check("--data-dir", dataDir(t)), "no node is running", "use --endpoints")
 	r := runInProcess(t, nil, "status", "--fault-tolerant", "--endpoints", startNodes(t, 1).endpoints(), "--rpc-timeout", "1m")
 	if r.code != exitFailed {
 		t.Errorf("got %+v, want exit code 1", r)

@@ -5,6 +5,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -24,7 +25,10 @@ func TestStatusUsesSocketInDataDir(t *testing.T) {
 		runInProcess(t, nil, append(append([]string{"cert"}, args...), "--dir", files)...).mustSucceed(t)
 	}
 	file := func(name string) string { return filepath.Join(files, name) }
-	dir := filepath.Join(dataDir(t), strings.Repeat("long/", 25)) // longer than the path of a socket may be
+	dir := filepath.Join(dataDir(t), "n1")
+	if runtime.GOOS == "linux" { // only Linux can use a directory whose path is too long for a socket
+		dir = filepath.Join(dir, strings.Repeat("long/", 25))
+	}
 	addr := loopback.FreeAddr()
 	other := loopback.FreeAddr()
 	serve := []string{"serve", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--grpc-addr", "127.0.0.1:0",

@@ -102,7 +102,7 @@ func TestAcceptedFilesAreSafeToOpen(t *testing.T) {
 		case 1:
 			data[at] ^= 1 << r.IntN(8)
 		case 2: // a page's header
-			data[at-at%4096+r.IntN(48)] ^= 1 << r.IntN(8)
+			data[at-at%os.Getpagesize()+r.IntN(48)] ^= 1 << r.IntN(8)
 		case 3:
 			clear(data[at-at%512 : at-at%512+512])
 		case 4:
@@ -156,7 +156,7 @@ func TestDamagedMetaPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, at := range []int{20, 4096 + 20} {
+	for _, at := range []int{20, os.Getpagesize() + 20} {
 		data := bytes.Clone(whole)
 		data[at+40] ^= 1
 		if err := os.WriteFile(path, data, 0o600); err != nil {
@@ -174,7 +174,7 @@ func FuzzCheck(tf *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(data[:4096*6])
+	f.Add(data[:os.Getpagesize()*6])
 	f.Fuzz(func(t *testing.T, data []byte) {
 		path := filepath.Join(t.TempDir(), "bolt.db")
 		if err := os.WriteFile(path, data, 0o600); err != nil {

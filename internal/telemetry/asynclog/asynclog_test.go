@@ -141,7 +141,7 @@ func TestArgumentsAreFormattedWhenLogged(t *testing.T) {
 		for name := range loggers(nil) {
 			r, read := newStoppedReader()
 			log, flush := loggers(r)[name]()
-			made := time.Now().UTC()
+			made := time.Now()
 			members := []string{"n1"}
 			err := error(errors.New("refused"))
 			log.Info("first", "members", members, "error", err, "by", hclog.Fmt("%s", members), "nothing", nil)
