@@ -65,7 +65,7 @@ lint long failpoint compat postgres webui python typescript:
 	.ci/run $@
 
 test:
-	.ci/run unit
+	go test ./...
 
 # Runs the default steps, after installing what they need.
 ci:

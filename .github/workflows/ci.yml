@@ -33,11 +33,11 @@ jobs:
           cache-dependency-path: "**/go.sum"
       - run: .ci/run ${{ matrix.steps }}
 
-  # The steps of .ci/run need Linux. On the other systems, the demo starts a cluster and checks a failover.
-  demo:
-    name: demo on ${{ matrix.os }}
+  # The steps of .ci/run need Linux. macOS runs the README's two commands, and Windows the demo and its own tests.
+  other-systems:
+    name: demo and tests on ${{ matrix.os }}
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 20
+    timeout-minutes: 40
     strategy:
       fail-fast: false
       matrix:
@@ -49,6 +49,9 @@ jobs:
           go-version: stable
       - run: go run ./cmd/semanode demo
       - run: go test ./internal/host/osfile ./internal/host/errno ./cluster/internal/platformtest
+        if: runner.os == 'Windows'
+      - run: go test ./...
+        if: runner.os == 'macOS'
 
   # .ci/setup installs Debian packages. The container is privileged because the tests create
   # namespaces and loop devices.

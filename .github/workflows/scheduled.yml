@@ -40,8 +40,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [go-versions, python-versions, node-versions, java-versions, shedlock, race-full, soak, soak-clients,
-          suites, failpoint, mutations, detection, alerts, data-layers, web-chaos,
+        steps: [readme, go-versions, python-versions, node-versions, java-versions, shedlock, race-full, soak,
+          soak-clients, suites, failpoint, mutations, detection, alerts, data-layers, web-chaos,
           spring-chaos, bench, docker, kubernetes, release, windows]
     steps:
       - uses: actions/checkout@v4
