@@ -3,6 +3,8 @@
 package loopback
 
 import (
+	"context"
+	"fmt"
 	"math/rand/v2"
 	"net"
 	"runtime"
@@ -10,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 )
 
 // Ports are allocated in blocks. A process reserves a block by listening on its first port until the
@@ -24,29 +27,42 @@ const (
 	keptPorts  = 32_768 - lowestKept // stays below the ephemeral port range
 )
 
+// maxTries limits the search for a free port. An error may apply to one port or to all of them, and its
+// code does not always show which: a security policy can deny either.
+const maxTries = keptPorts
+
+// connectTimeout limits [Check] if a firewall drops its packets.
+const connectTimeout = 10 * time.Second
+
 var reserved struct {
 	sync.Mutex
 	held      []net.Listener // the first port of each block that this process has reserved
 	next, end int            // unused ports of the latest block
 }
 
-// FreeAddr returns an unused address, a different one each time. It stays reserved until this process
-// exits.
+// Reserve returns an unused address, a different one each time. It stays reserved until this process
+// exits. Reserve returns an error if this process cannot listen on 127.0.0.1.
+func Reserve() (string, error) {
+	return findFree(nextReservedPort, tryListen)
+}
+
+// FreeAddr is like [Reserve], but panics on error. It is for tests and benchmarks.
 func FreeAddr() string {
+	return must(Reserve())
+}
+
+// nextReservedPort returns the next port of the latest block, and reserves a new block when necessary.
+func nextReservedPort() int {
 	reserved.Lock()
 	defer reserved.Unlock()
-	for {
-		if reserved.next == reserved.end {
-			first := reserveBlock()
-			reserved.next = first + 1
-			reserved.end = first + blockPorts
-		}
-		addr := at(reserved.next)
-		reserved.next++
-		if isFree(addr) {
-			return addr
-		}
+	if reserved.next == reserved.end {
+		first := reserveBlock()
+		reserved.next = first + 1
+		reserved.end = first + blockPorts
 	}
+	port := reserved.next
+	reserved.next++
+	return port
 }
 
 // reserveBlock reserves a block and returns its first port. If all blocks are taken, which requires
@@ -68,29 +84,81 @@ var (
 	firstKept = rand.IntN(keptPorts)
 )
 
-// KeptAddr returns an unused address, a different one each time, for a node that another process will
-// restart later. [FreeAddr] never returns it.
-func KeptAddr() string {
-	for {
-		addr := at(lowestKept + (firstKept+int(drawnKept.Add(1)))%keptPorts)
-		if isFree(addr) {
-			return addr
-		}
-	}
+// PickKept returns an unused address, a different one each time, for a node that another process will
+// restart later. [Reserve] never returns it. PickKept returns an error if this process cannot listen on
+// 127.0.0.1.
+func PickKept() (string, error) {
+	return findFree(nextKeptPort, tryListen)
 }
 
-// isFree reports whether a listener can be opened on addr.
-func isFree(addr string) bool {
+// KeptAddr is like [PickKept], but panics on error. It is for tests.
+func KeptAddr() string {
+	return must(PickKept())
+}
+
+func nextKeptPort() int {
+	drawn := int(drawnKept.Add(1))
+	return lowestKept + (firstKept+drawn)%keptPorts
+}
+
+// findFree returns the first address for which try succeeds, or the last error after maxTries ports.
+func findFree(nextPort func() int, try func(addr string) error) (string, error) {
+	var err error
+	for range maxTries {
+		addr := at(nextPort())
+		err = try(addr)
+		if err == nil {
+			return addr, nil
+		}
+	}
+	return "", unusable("listen on", err)
+}
+
+// tryListen opens a listener on addr and closes it again.
+func tryListen(addr string) error {
 	// A process that is forked now would inherit the listener, and keep the port in use until its exec.
 	if runtime.GOOS == "linux" { // elsewhere, package net may take this lock itself
 		syscall.ForkLock.RLock()
 		defer syscall.ForkLock.RUnlock()
 	}
 	lis, err := net.Listen("tcp", addr)
-	if err == nil {
-		_ = lis.Close() // it has no connections
+	if err != nil {
+		return err
 	}
-	return err == nil
+	_ = lis.Close() // it has no connections
+	return nil
+}
+
+// Check returns an error unless this process can listen on 127.0.0.1 and connect to its own listener.
+// Listening alone proves too little: on Linux, it can succeed while the loopback interface is down.
+func Check(ctx context.Context) error {
+	lis, err := net.Listen("tcp", at(0))
+	if err != nil {
+		return unusable("listen on", err)
+	}
+	defer lis.Close()
+	dialer := net.Dialer{Timeout: connectTimeout}
+	conn, err := dialer.DialContext(ctx, "tcp", lis.Addr().String())
+	if err == nil {
+		return conn.Close()
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return unusable("connect to", err)
+}
+
+// unusable adds the failed action and the likely fixes to err.
+func unusable(action string, err error) error {
+	const advice = "check that the loopback interface is up with this address, and that no sandbox or firewall blocks it"
+	return fmt.Errorf("cannot %s 127.0.0.1: %w; %s", action, err, advice)
+}
+
+func must(addr string, err error) string {
+	if err != nil {
+		panic(err)
+	}
+	return addr
 }
 
 func at(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

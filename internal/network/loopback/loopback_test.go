@@ -1,11 +1,14 @@
 package loopback
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/semanode/sema/internal/testutil"
@@ -77,6 +80,53 @@ func TestProcessesGetDifferentPorts(t *testing.T) {
 			continue
 		}
 		_ = lis.Close()
+	}
+}
+
+func TestFindFreeSkipsPortsInUse(t *testing.T) {
+	port := 0
+	nextPort := func() int {
+		port++
+		return port
+	}
+	want := at(maxTries)
+	got, err := findFree(nextPort, func(addr string) error {
+		if addr != want {
+			return syscall.EADDRINUSE
+		}
+		return nil
+	})
+	if got != want || err != nil {
+		t.Errorf("got %q, %v, want %q", got, err, want)
+	}
+}
+
+func TestFindFreeReturnsPersistentError(t *testing.T) {
+	for _, cause := range []error{syscall.EADDRNOTAVAIL, syscall.EACCES, syscall.EMFILE, syscall.EADDRINUSE} {
+		tries := 0
+		_, err := findFree(nextKeptPort, func(string) error {
+			tries++
+			if tries > maxTries {
+				t.Fatalf("%v: the search continues after %d tries", cause, maxTries)
+			}
+			return cause
+		})
+		if !errors.Is(err, cause) {
+			t.Errorf("got %v, want %v", err, cause)
+		}
+	}
+}
+
+// An interrupt must not be reported as a problem with the network.
+func TestCheckReturnsCauseOfCancellation(t *testing.T) {
+	ctx, cancel := context.WithCancelCause(t.Context())
+	if err := Check(ctx); err != nil {
+		t.Errorf("before the cancellation: %v", err)
+	}
+	cause := errors.New("interrupted")
+	cancel(cause)
+	if err := Check(ctx); !errors.Is(err, cause) {
+		t.Errorf("got %v, want %v", err, cause)
 	}
 }
 
