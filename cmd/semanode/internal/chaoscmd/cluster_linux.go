@@ -56,14 +56,20 @@ func (b *testbed) open(ctx context.Context, identities []string, wrap func(ident
 	if err != nil {
 		return err
 	}
-	peers, err := localcluster.Peers(b.dir, 3, loopback.FreeAddr)
+	peers, err := localcluster.Peers(b.dir, 3, loopback.Reserve)
 	if err != nil {
 		return err
+	}
+	closedAddrs := map[string]string{} // by node ID
+	for _, peer := range peers {
+		if closedAddrs[peer.ID], err = loopback.Reserve(); err != nil {
+			return err
+		}
 	}
 	b.local, err = localcluster.Open(ctx, localcluster.Config{Dir: b.dir, Peers: peers, Tune: func(cfg *cluster.Config) {
 		cfg.TLS = configs["node"]
 		cfg.AccessFile = accessFile
-		cfg.GRPCAdvertise = loopback.FreeAddr()
+		cfg.GRPCAdvertise = closedAddrs[cfg.ID]
 		cfg.Page = false
 		cfg.ClockTokens = b.clockTokens
 	}})
@@ -76,8 +82,12 @@ func (b *testbed) open(ctx context.Context, identities []string, wrap func(ident
 		// Clients open more connections when responses are slow. The cluster shares this process, so unlimited handshakes
 		// would keep it slow.
 		for _, addr := range b.local.Addrs {
+			proxyAddr, err := loopback.Reserve()
+			if err != nil {
+				return err
+			}
 			handshake := make(chan struct{}, 1)
-			p, err := proxy.Listen(loopback.FreeAddr(), func(ctx context.Context) (net.Conn, error) {
+			p, err := proxy.Listen(proxyAddr, func(ctx context.Context) (net.Conn, error) {
 				select {
 				case handshake <- struct{}{}:
 					defer func() { <-handshake }()

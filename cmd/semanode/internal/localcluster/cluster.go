@@ -54,6 +54,10 @@ type Cluster struct {
 
 // Open starts a node for each peer, and waits for a leader. On error or cancellation, no node is left running.
 func Open(ctx context.Context, c Config) (_ *Cluster, err error) {
+	// Nodes that cannot reach each other would wait for a leader forever.
+	if err := loopback.Check(ctx); err != nil {
+		return nil, err
+	}
 	l := &Cluster{Ended: make(chan error, len(c.Peers))}
 	defer func() {
 		if err != nil {
@@ -88,7 +92,11 @@ func Open(ctx context.Context, c Config) (_ *Cluster, err error) {
 			node, err = cluster.Open(ctx, cfg)
 		}
 		if c.Port == 0 || errno.Is(err, syscall.EADDRINUSE) {
-			cfg.GRPCAddr = withPort(listen, loopback.FreeAddr())
+			var free string
+			if free, err = loopback.Reserve(); err != nil {
+				return nil, fmt.Errorf("node %s: %w", peer.ID, err)
+			}
+			cfg.GRPCAddr = withPort(listen, free)
 			node, err = cluster.Open(ctx, cfg)
 		}
 		if errors.Is(err, cluster.ErrDataMissing) {
@@ -134,7 +142,7 @@ func withPort(host, addr string) string {
 
 // Peers returns the members of the cluster in dir or, if there is none, of a new cluster with
 // addresses from newAddr. nodes is the requested size; 0 means the existing size, or 3.
-func Peers(dir string, nodes int, newAddr func() string) ([]cluster.Peer, error) {
+func Peers(dir string, nodes int, newAddr func() (string, error)) ([]cluster.Peer, error) {
 	if _, err := cluster.ReadFounding(dir); err == nil {
 		return nil, exit.Usagef("%s is the data directory of a single node: choose another directory, or start that node with serve", dir)
 	}
@@ -153,7 +161,11 @@ func Peers(dir string, nodes int, newAddr func() string) ([]cluster.Peer, error)
 	}
 	peers := make([]cluster.Peer, cmp.Or(nodes, 3))
 	for i := range peers {
-		peers[i] = cluster.Peer{ID: nodeID(i), Addr: newAddr()}
+		addr, err := newAddr()
+		if err != nil {
+			return nil, err
+		}
+		peers[i] = cluster.Peer{ID: nodeID(i), Addr: addr}
 	}
 	return peers, nil
 }

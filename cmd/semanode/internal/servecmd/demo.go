@@ -31,6 +31,9 @@ func NewDemo() *cobra.Command {
 lock. Each worker increments a counter in its critical section, so any overlap
 would lose an update. Halfway through, demo kills the leader.
 
+Demo passes only if the remaining nodes then grant the lock. On a slow machine,
+it waits for that grant for up to 30s longer than --duration.
+
 At the end, demo reports what the workers observed: how many critical sections
 ran, whether any overlapped, whether the fencing tokens increased, and the
 longest pause. It exits with 1 if a check fails.
@@ -72,6 +75,15 @@ const (
 	maxSection = 10 * time.Millisecond
 )
 
+const (
+	// demoOvertime is how long the demo waits for the failover after its duration has passed. It exceeds
+	// demoTTL, because the next grant may have to wait for a lock to expire.
+	demoOvertime = 30 * time.Second
+	// demoAfterFailover is the least time that the workers run after the failover, so that the checks also
+	// cover handoffs under the new leader.
+	demoAfterFailover = 500 * time.Millisecond
+)
+
 type demo struct {
 	duration       time.Duration
 	workers, nodes int
@@ -89,7 +101,7 @@ func (d *demo) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, osfile.RemoveAll(dir)) }()
-	peers, err := localcluster.Peers(dir, d.nodes, loopback.FreeAddr)
+	peers, err := localcluster.Peers(dir, d.nodes, loopback.Reserve)
 	if err != nil {
 		return err
 	}
@@ -109,7 +121,8 @@ func (d *demo) run(ctx context.Context) (err error) {
 	}
 	d.printf("%d workers compete for the lock %q%s", d.workers, demoName, limit)
 	errs := d.compete(ctx)
-	return errors.Join(errs, d.check.summary(d.out), context.Cause(ctx))
+	interruption := context.Cause(ctx)
+	return errors.Join(errs, d.check.summary(d.out, interruption != nil), interruption)
 }
 
 // awaitResponse waits until the cluster serves a request.
@@ -125,16 +138,17 @@ func (d *demo) awaitResponse(ctx context.Context) error {
 	return nil
 }
 
-// compete runs the workers for d.duration and prints the progress.
+// compete runs the workers until the demo is over, and prints the progress.
 func (d *demo) compete(ctx context.Context) error {
-	ctx, stop := context.WithTimeout(ctx, d.duration)
+	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	errs := make([]error, d.workers)
 	var workers sync.WaitGroup
 	for i := range d.workers {
 		workers.Go(func() { errs[i] = d.work(ctx, fmt.Sprintf("worker %d", i+1)) })
 	}
-	d.narrate(ctx)
+	d.narrate(ctx, d.killLeader)
+	stop()
 	workers.Wait()
 	return errors.Join(errs...)
 }
@@ -146,9 +160,8 @@ func (d *demo) work(ctx context.Context, owner string) error {
 		return err
 	}
 	defer c.Close()
-	opts := sema.IsolateOptions{TTL: demoTTL, SleepBetweenAttempts: demoSleep, Permits: d.permits}
 	for ctx.Err() == nil {
-		_, err := sema.Isolate(ctx, c, demoName, owner, d.section, opts)
+		err := d.runSection(ctx, c, owner)
 		if err != nil && ctx.Err() == nil {
 			return fmt.Errorf("%s: %w", owner, err)
 		}
@@ -156,9 +169,23 @@ func (d *demo) work(ctx context.Context, owner string) error {
 	return nil
 }
 
+// runSection acquires the lock, runs one critical section and releases the lock.
+func (d *demo) runSection(ctx context.Context, svc sema.Service, owner string) error {
+	// A grant from the old leader can arrive after its death. Only a request that starts after the death is
+	// certain to be granted by a new leader.
+	afterKill := d.check.leaderIsDead()
+	section := func(ctx context.Context, hold sema.Info) (struct{}, error) {
+		return struct{}{}, d.section(ctx, hold, afterKill)
+	}
+	opts := sema.IsolateOptions{TTL: demoTTL, SleepBetweenAttempts: demoSleep, Permits: d.permits}
+	_, err := sema.Isolate(ctx, svc, demoName, owner, section, opts)
+	return err
+}
+
 // section is the critical section: it reads its slot's counter, sleeps, and writes the counter back
-// incremented. d.check detects any overlap within a slot.
-func (d *demo) section(ctx context.Context, hold sema.Info) (struct{}, error) {
+// incremented. d.check detects any overlap within a slot. afterKill is true if the worker requested the
+// lock after the leader's death.
+func (d *demo) section(ctx context.Context, hold sema.Info, afterKill bool) error {
 	slot := hold.Slots()[0]
 	counter := d.check.enter(slot, hold.Token)
 	seen := counter.Load()
@@ -166,34 +193,55 @@ func (d *demo) section(ctx context.Context, hold sema.Info) (struct{}, error) {
 	case <-time.After(rand.N(maxSection)):
 		counter.Store(seen + 1)
 		d.check.leave(slot, true)
-		return struct{}{}, nil
+		if afterKill {
+			d.check.completedAfterKill()
+		}
+		return nil
 	case <-ctx.Done():
 		d.check.leave(slot, false)
-		return struct{}{}, context.Cause(ctx)
+		return context.Cause(ctx)
 	}
 }
 
-// narrate prints the progress until ctx is done, and kills the leader halfway through.
-func (d *demo) narrate(ctx context.Context) {
+// narrate prints the progress and, from halfway through, calls killLeader until it succeeds. It returns
+// when both d.duration and the failover are over, when the overtime is used up, or when ctx is done.
+func (d *demo) narrate(ctx context.Context, killLeader func() bool) {
+	plannedEnd := time.Now().Add(d.duration)
 	second := time.Tick(time.Second)
 	half := time.After(d.duration / 2)
+	end := time.After(time.Until(plannedEnd.Add(demoOvertime)))
+	failedOver := d.check.failedOver
 	for {
 		select {
 		case <-ctx.Done():
 			return
+		case <-end:
+			return
 		case <-second:
 			d.printf("%d critical sections so far, %s", d.check.sections(), d.leading())
 		case <-half:
-			leader := d.local.Leader()
-			if leader == nil {
+			underLoad := d.check.sections() > 0
+			if underLoad && killLeader() {
+				d.check.leaderDied()
+			} else {
 				half = time.After(10 * time.Millisecond)
-				continue
 			}
-			d.printf("killing the leader %s without a leadership transfer", leader.ID())
-			d.check.leaderDied()
-			leader.Kill()
+		case <-failedOver:
+			failedOver = nil
+			end = time.After(max(time.Until(plannedEnd), demoAfterFailover))
 		}
 	}
+}
+
+// killLeader kills the leader and waits until it has stopped. It returns false if there is no leader.
+func (d *demo) killLeader() bool {
+	leader := d.local.Leader()
+	if leader == nil {
+		return false
+	}
+	d.printf("killing the leader %s without a leadership transfer", leader.ID())
+	leader.Kill()
+	return true
 }
 
 func (d *demo) leading() string {

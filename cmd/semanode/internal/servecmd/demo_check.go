@@ -13,7 +13,8 @@ import (
 // updates the counter of its slot. It never queries the cluster, so the cluster cannot hide a
 // violation.
 type demoCheck struct {
-	began time.Time
+	began      time.Time
+	failedOver chan struct{} // closed when afterKill becomes positive
 
 	mu          sync.Mutex
 	slots       []demoSlot // one per permit, so an excess holder must overlap in some slot
@@ -26,8 +27,8 @@ type demoCheck struct {
 	lastEnd     time.Time
 	pause       time.Duration // longest time without a running section
 	pauseBegan  time.Time
-	died        time.Time // when the leader was killed, or zero
-	doneBefore  int       // value of done at that time
+	died        time.Time // when the killed leader had stopped, or zero
+	afterKill   int       // completed sections whose lock was requested after that time
 }
 
 // demoSlot tracks the sections that run under one permit.
@@ -41,7 +42,7 @@ type demoSlot struct {
 
 func newDemoCheck(permits int) *demoCheck {
 	now := time.Now()
-	return &demoCheck{began: now, lastEnd: now, slots: make([]demoSlot, permits)}
+	return &demoCheck{began: now, failedOver: make(chan struct{}), lastEnd: now, slots: make([]demoSlot, permits)}
 }
 
 // enter records that a section begins in slot with the given fencing token. It returns the slot's
@@ -95,25 +96,40 @@ func (l *demoCheck) sections() int {
 	return l.done
 }
 
-// leaderDied records that the leader is being killed.
+// leaderDied records that the leader was killed and has stopped.
 func (l *demoCheck) leaderDied() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.died = time.Now()
-	l.doneBefore = l.done
+}
+
+func (l *demoCheck) leaderIsDead() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.died.IsZero()
+}
+
+// completedAfterKill records that the lock of a completed section was requested after the leader's death.
+func (l *demoCheck) completedAfterKill() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.afterKill++
+	if l.afterKill == 1 {
+		close(l.failedOver)
+	}
 }
 
 // errDemo is returned if a check failed. The summary has the details.
 var errDemo = errors.New("a check failed: see FAIL above")
 
 // summary prints the results and returns an error if a check failed. No section may be running.
-func (l *demoCheck) summary(out io.Writer) error {
+// A missing failover is a failure unless the user interrupted the demo.
+func (l *demoCheck) summary(out io.Writer, interrupted bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
 	l.notePause(now)
 	number := int64(0)
-	after := l.done - l.doneBefore
 	for i := range l.slots {
 		number += l.slots[i].counter.Load()
 	}
@@ -131,10 +147,14 @@ func (l *demoCheck) summary(out io.Writer) error {
 		fmt.Fprintf(out, "  %s  %s\n", result, fmt.Sprintf(format, args...))
 	}
 	fmt.Fprintf(out, "\nResults after %.1fs:\n\n", now.Sub(l.began).Seconds())
-	if l.died.IsZero() {
-		check(l.done > 0, "%d critical sections ran; the demo stopped before the leader was killed", l.done)
-	} else {
-		check(l.doneBefore > 0 && after > 0, "%d critical sections ran, %d of them after the leader was killed", l.done, after)
+	stoppedByUser := interrupted && l.done > 0
+	switch {
+	case l.died.IsZero():
+		check(stoppedByUser, "%d critical sections ran; the demo stopped before the leader was killed", l.done)
+	case l.afterKill == 0:
+		check(stoppedByUser, "%d critical sections ran; the demo stopped before a new leader granted the lock", l.done)
+	default:
+		check(true, "%d critical sections ran, %d of them requested after the leader was killed", l.done, l.afterKill)
 	}
 	if permits := len(l.slots); permits == 1 {
 		check(l.overlaps == 0, "mutual exclusion: %d critical sections overlapped", l.overlaps)

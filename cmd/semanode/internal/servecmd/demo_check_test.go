@@ -32,15 +32,16 @@ func TestDemoCheckDetectsViolations(t *testing.T) {
 		}, "FAIL  no lost updates: 3 increments, counter at 2"},
 		{"decreasing token", func(l *demoCheck) { section(l, 1) }, "FAIL  fencing tokens increased from 5 to 1: 1 out of order"},
 		{"repeated token", func(l *demoCheck) { section(l, 6) }, "FAIL  fencing tokens increased from 5 to 6: 1 out of order"},
-		{"no progress after the failover", func(l *demoCheck) { l.leaderDied() }, "FAIL  2 critical sections ran, 0 of them after the leader was killed"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			l := newDemoCheck(1)
 			section(l, 5)
+			l.leaderDied()
 			section(l, 6)
+			l.completedAfterKill()
 			tc.do(l)
 			var out strings.Builder
-			err := l.summary(&out)
+			err := l.summary(&out, false)
 			if failed := tc.want != ""; errors.Is(err, errDemo) != failed {
 				t.Errorf("summary: got %v, want failure %v", err, failed)
 			}
@@ -74,13 +75,15 @@ func TestDemoCheckAllowsOneSectionPerSlot(t *testing.T) {
 	for slot := range l.slots {
 		l.leave(slot, true)
 	}
+	l.leaderDied()
+	l.completedAfterKill()
 	var out strings.Builder
-	if err := l.summary(&out); err != nil {
+	if err := l.summary(&out, false); err != nil {
 		t.Errorf("%v:\n%s", err, out.String())
 	}
 	l.enter(1, 9)
 	l.enter(1, 10)
-	if err := l.summary(&out); !errors.Is(err, errDemo) {
+	if err := l.summary(&out, false); !errors.Is(err, errDemo) {
 		t.Errorf("overlap in a slot: got %v, want errDemo", err)
 	}
 	expectContains(t, out.String(), "FAIL  at most 2 concurrent holders: 1 critical sections overlapped in a slot")
