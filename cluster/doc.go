@@ -1,19 +1,17 @@
 // Package cluster runs a Sema node inside a Go program. It uses no global state, flags or signal
 // handlers, so one process can run several nodes.
 //
-//	node, err := cluster.Open(ctx, cluster.Config{
-//		ID:       "n1",
-//		DataDir:  "/var/lib/myapp/sema",
-//		RaftAddr: "10.0.0.1:7373",
-//		Peers:    peers,         // the same three members on every node
-//		PeerTLS:  files.Current, // see the example of Config
-//	})
+//	config := cluster.NewConfig("n1", "/var/lib/myapp/sema", peers...) // the same three peers on every node
+//	config.PeerTLS = files.Current                                     // see the example of Config
+//	node, err := cluster.Open(ctx, config)
 //	if err != nil {
 //		return err
 //	}
 //	defer node.Close()
 //	c := node.Client()
 //	defer c.Close()
+//
+// [NewConfig] is for new clusters, because it enables [Config.ClockTokens], which cannot be undone.
 //
 // [Node.Client] acquires locks on any node, and follows leader changes. For work that only one
 // replica may do, use [github.com/semanode/sema/client.Client.Campaign]. [Node.IsLeader] can be
@@ -26,8 +24,8 @@
 // as failed until it is removed, so an autoscaler must not start or stop nodes.
 //
 // A new cluster needs all of its [Config.Peers], so start them in parallel. Later, restart one at a
-// time, and wait for [Node.WaitReady] or for /readyz of [Node.HealthHandler]. If a cluster of one
-// may grow, set [Config.ListenBeforeBootstrap].
+// time, and wait for [Node.WaitReady] or for /readyz of [Node.HealthHandler]. A cluster of one
+// that may grow needs [Config.ListenBeforeBootstrap], which NewConfig sets.
 //
 // # Security
 //

@@ -17,7 +17,7 @@ import (
 )
 
 // This example runs a temporary single-node cluster. For three nodes, start one on each of three machines, all with
-// the same list of peers. A single node that others may join later needs ListenBeforeBootstrap.
+// the same list of peers.
 func ExampleOpen() {
 	dir, err := os.MkdirTemp("", "sema")
 	if err != nil {
@@ -27,12 +27,9 @@ func ExampleOpen() {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 
-	node, err := cluster.Open(ctx, cluster.Config{
-		ID:       "n1",
-		DataDir:  filepath.Join(dir, "n1"),
-		RaftAddr: "127.0.0.1:0",
-		Peers:    []cluster.Peer{{ID: "n1", Addr: "127.0.0.1:7373"}},
-	})
+	config := cluster.NewConfig("n1", filepath.Join(dir, "n1"), cluster.Peer{ID: "n1", Addr: "127.0.0.1:7373"})
+	config.RaftAddr = "127.0.0.1:0" // any free port, because no other node connects
+	node, err := cluster.Open(ctx, config)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -49,10 +46,10 @@ func ExampleOpen() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(mine.Status, mine.Token)
+	fmt.Println(mine.Status, mine.Owner)
 	fmt.Println(theirs.Status, theirs.Owner)
 	// Output:
-	// ACQUIRED 1
+	// ACQUIRED host-7
 	// OWNED_BY_SOMEONE_ELSE host-7
 }
 
@@ -65,12 +62,9 @@ func ExampleNode_Client() {
 	}
 	defer os.RemoveAll(dir)
 	ctx := context.Background()
-	node, err := cluster.Open(ctx, cluster.Config{
-		ID:       "n1",
-		DataDir:  filepath.Join(dir, "n1"),
-		RaftAddr: "127.0.0.1:0",
-		Peers:    []cluster.Peer{{ID: "n1", Addr: "127.0.0.1:7373"}},
-	})
+	config := cluster.NewConfig("n1", filepath.Join(dir, "n1"), cluster.Peer{ID: "n1", Addr: "127.0.0.1:7373"})
+	config.RaftAddr = "127.0.0.1:0" // any free port, because no other node connects
+	node, err := cluster.Open(ctx, config)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -83,10 +77,10 @@ func ExampleNode_Client() {
 		log.Fatal(err)
 	}
 	_, err = c.TryLock(ctx, "nightly-report", client.LockOptions{Owner: "host-8"})
-	fmt.Println("token", lock.Token(), "second acquire rejected:", errors.Is(err, sema.ErrHeld))
+	fmt.Println("second acquire rejected:", errors.Is(err, sema.ErrHeld))
 	fmt.Println(lock.Unlock(ctx))
 	// Output:
-	// token 1 second acquire rejected: true
+	// second acquire rejected: true
 	// <nil>
 }
 
@@ -111,15 +105,12 @@ func ExampleConfig_peerTLS() {
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	node, err := cluster.Open(ctx, cluster.Config{
-		ID:       "n1",
-		DataDir:  filepath.Join(dir, "n1"),
-		RaftAddr: "127.0.0.1:0",
-		GRPCAddr: "127.0.0.1:0",
-		Peers:    []cluster.Peer{{ID: "n1", Addr: "127.0.0.1:7373"}}, // in production, list three
-		PeerTLS:  peer.Current,                                       // the method itself, which the node calls for each handshake
-		TLS:      server.Server(),                                    // requires client certificates, because CA is set
-	})
+	config := cluster.NewConfig("n1", filepath.Join(dir, "n1"), cluster.Peer{ID: "n1", Addr: "127.0.0.1:7373"})
+	config.RaftAddr = "127.0.0.1:0" // any free port, because no other node connects
+	config.GRPCAddr = "127.0.0.1:0"
+	config.PeerTLS = peer.Current // the method itself, which the node calls for each handshake
+	config.TLS = server.Server()  // requires client certificates, because CA is set
+	node, err := cluster.Open(ctx, config)
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -26,7 +26,7 @@ const remoteEndpoints = `"10.0.0.1:7362", "10.0.0.2:7362", "10.0.0.3:7362"`
 
 func TestEmbedProgramAcquiresLock(t *testing.T) {
 	testutil.Long(t)
-	runProgram(t, "embed", t.TempDir(), `"127.0.0.1:7373"`, loopback.FreeAddr(), "holding under token 1\n")
+	runProgram(t, "embed", t.TempDir(), `"127.0.0.1:7373"`, loopback.FreeAddr(), "holding under token ")
 }
 
 func TestLockProgramAcquiresLock(t *testing.T) {

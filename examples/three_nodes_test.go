@@ -15,7 +15,8 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// The test runs the first commands of the embedding guide: one installs the program, and the others start it.
+// The test runs the first commands of the embedding guide: one installs the program, one sets PATH, and the
+// others start it.
 func TestThreeNodesTakeTurnsAndSurviveRestart(t *testing.T) {
 	testutil.Long(t)
 	page, err := os.ReadFile("../docs/guides/embedding.md")
@@ -23,13 +24,12 @@ func TestThreeNodesTakeTurnsAndSurviveRestart(t *testing.T) {
 	_, block, _ := strings.Cut(string(page), "```sh\n")
 	block, _, _ = strings.Cut(block, "\n```")
 	commands := strings.Split(block, "\n")
-	if len(commands) != 4 {
-		t.Fatalf("got the commands %q, want four", commands)
+	if len(commands) != 5 {
+		t.Fatalf("got the commands %q, want five", commands)
 	}
 
 	dir := t.TempDir()
-	t.Setenv("GOBIN", dir)
-	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	t.Setenv("GOBIN", filepath.Join(dir, "bin"))
 	t.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" -buildvcs=false -ldflags=-s -overlay="+overlayWithFreePorts(t, "three-nodes/main.go"))
 	install := exec.CommandContext(t.Context(), "sh", "-c", commands[0])
 	install.Dir = ".."
@@ -37,14 +37,15 @@ func TestThreeNodesTakeTurnsAndSurviveRestart(t *testing.T) {
 		t.Fatalf("%s: %v\n%s", commands[0], err, out)
 	}
 	start := func(command string) *testutil.Process {
-		cmd := exec.Command("sh", "-c", "exec "+command)
+		cmd := exec.Command("sh", "-c", commands[1]+"\nexec "+command)
+		cmd.Env = append(cmd.Environ(), "GOPATH="+dir)
 		cmd.Dir = dir
 		return testutil.Start(t, cmd)
 	}
 
-	n1 := start(commands[1])
-	n2 := start(commands[2])
-	n3 := start(commands[3])
+	n1 := start(commands[2])
+	n2 := start(commands[3])
+	n3 := start(commands[4])
 	for _, p := range []*testutil.Process{n1, n2, n3} {
 		awaitTurn(t, p, 1)
 	}
@@ -54,7 +55,7 @@ func TestThreeNodesTakeTurnsAndSurviveRestart(t *testing.T) {
 		t.Errorf("n1 ended with %v after Ctrl-C, want exit status 0", state)
 	}
 	awaitTurn(t, n2, turns(n2)+1)
-	awaitTurn(t, start(commands[1]), 1)
+	awaitTurn(t, start(commands[2]), 1)
 }
 
 // turns returns how often a process has acquired the lock.

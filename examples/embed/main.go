@@ -1,7 +1,7 @@
 // Embed runs a single-node cluster inside this process and acquires a lock from it.
 //
-// Set GRPCAddr in the node's configuration to serve other processes too, and Logger to get the node's
-// log. An address that other machines can reach requires TLS; see docs/operating/security.md.
+// Set GRPCAddr in the node's configuration to serve other processes too. An address that other machines
+// can reach requires TLS; see docs/operating/security.md.
 package main
 
 import (
@@ -20,11 +20,8 @@ func main() {
 }
 
 func run(ctx context.Context, addr string) error {
-	node, err := cluster.Open(ctx, cluster.Config{
-		ID: "n1", DataDir: "sema-data", RaftAddr: addr,
-		Peers:                 []cluster.Peer{{ID: "n1", Addr: addr}},
-		ListenBeforeBootstrap: true, // needed if this cluster of one may grow
-	})
+	config := cluster.NewConfig("n1", "sema-data", cluster.Peer{ID: "n1", Addr: addr})
+	node, err := cluster.Open(ctx, config)
 	if err != nil {
 		return err
 	}

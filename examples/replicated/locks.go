@@ -71,12 +71,12 @@ func withNode(ctx context.Context, config cluster.Config, mux *http.ServeMux, ap
 		ca := filepath.Join(*certDir, "ca.pem")
 		cert := filepath.Join(*certDir, *id+".pem")
 		key := filepath.Join(*certDir, *id+"-key.pem")
-		peer, err := tlsfiles.Open(tlsfiles.Config{Use: tlsfiles.Node, CA: ca, Cert: cert, Key: key, Logger: logger})
+		peer, err := tlsfiles.Open(tlsfiles.Config{Use: tlsfiles.Node, CA: ca, Cert: cert, Key: key, Logger: config.Logger})
 		if err != nil {
 			return err
 		}
 		defer peer.Close()
-		server, err := tlsfiles.Open(tlsfiles.Config{Use: tlsfiles.Server, CA: ca, Cert: cert, Key: key, Logger: logger})
+		server, err := tlsfiles.Open(tlsfiles.Config{Use: tlsfiles.Server, CA: ca, Cert: cert, Key: key, Logger: config.Logger})
 		if err != nil {
 			return err
 		}

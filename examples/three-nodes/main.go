@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"log"
-	"log/slog"
 	"os"
 	"os/signal"
 	"syscall"
@@ -14,13 +13,16 @@ import (
 
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/semaslog"
 )
 
-var addrs = map[string]string{"n1": "127.0.0.1:7381", "n2": "127.0.0.1:7382", "n3": "127.0.0.1:7383"}
+var peers = []cluster.Peer{
+	{ID: "n1", Addr: "127.0.0.1:7381"},
+	{ID: "n2", Addr: "127.0.0.1:7382"},
+	{ID: "n3", Addr: "127.0.0.1:7383"},
+}
 
 func main() {
-	if len(os.Args) != 2 || addrs[os.Args[1]] == "" {
+	if len(os.Args) != 2 {
 		log.Fatal("usage: three-nodes n1|n2|n3")
 	}
 	if err := run(os.Args[1]); err != nil && !errors.Is(err, context.Canceled) {
@@ -31,14 +33,7 @@ func main() {
 func run(id string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	logger := semaslog.New(slog.Default())
-	config := cluster.Config{ID: id, DataDir: "sema-" + id, RaftAddr: addrs[id], Logger: logger}
-	for peer, addr := range addrs {
-		config.Peers = append(config.Peers, cluster.Peer{ID: peer, Addr: addr})
-		if peer != id {
-			config.Join = append(config.Join, addr) // used after the loss of a disk
-		}
-	}
+	config := cluster.NewConfig(id, "sema-"+id, peers...)
 	node, err := cluster.Open(ctx, config)
 	if err != nil {
 		return err
