@@ -7,6 +7,7 @@ import os
 import re
 import subprocess
 import sys
+import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -84,6 +85,48 @@ def test_documented_program_prints_expected_output(heading: str, program: str, c
     assert process.returncode == 0 or "while True:" in program, output
     if "SIGTERM" in program:
         assert not Client(cluster.endpoints).lock("scheduler").locked()
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="the commands are for a POSIX shell")
+@pytest.mark.parametrize(
+    ("page", "commands", "then"),
+    [
+        pytest.param("README.md", r"`([^`]*python3 report\.py)`", "", id="README"),
+        pytest.param("docs/clients/python.md", r"```sh\n(.*?)```", "python3 report.py", id="Python page"),
+    ],
+)
+def test_quick_start_works_with_system_python(
+    page: str, commands: str, then: str, cluster: Nodes, tmp_path: Path
+) -> None:
+    text = (CHECKOUT / page).read_text("utf-8")
+    script = re.findall(commands, text, re.S)[0]
+    program = re.findall(r"```python\n(.*?)```", text, re.S)[0]
+    (tmp_path / "report.py").write_text(program, "utf-8")
+    (tmp_path / "python").symlink_to(CHECKOUT / "python")
+
+    # Like a system's Python, this one has no installed packages and cannot install any.
+    system = tmp_path / "bin"
+    system.mkdir()
+    (system / "python3").write_text(f'#!/bin/sh\nexec "{sys.executable}" -S "$@"\n', "utf-8")
+    (system / "python3").chmod(0o755)
+    (system / "pip").write_text("#!/bin/sh\necho externally-managed-environment >&2\nexit 1\n", "utf-8")
+    (system / "pip").chmod(0o755)
+    environment = {
+        "PATH": f"{system}{os.pathsep}{os.environ['PATH']}",
+        "PIP_NO_INDEX": "1",
+        "SEMANODE_ENDPOINTS": ",".join(cluster.endpoints),
+    }
+
+    command = ["sh", "-ec", f"{script}\n{then}"]
+    done = subprocess.run(command, env=environment, cwd=tmp_path, capture_output=True, text=True)
+    assert "writing under token" in done.stdout, done.stdout + done.stderr
+
+
+def test_quick_starts_name_minimum_version() -> None:
+    project = tomllib.loads((CHECKOUT / "python/pyproject.toml").read_text("utf-8"))["project"]
+    minimum = project["requires-python"].removeprefix(">=")
+    for page in ("README.md", "python/README.md", "docs/clients/python.md"):
+        assert f"Python {minimum} or later" in (CHECKOUT / page).read_text("utf-8"), page
 
 
 def test_every_expected_program_is_found() -> None:
