@@ -71,7 +71,7 @@ func TestNearlyFullDiskCompactsLog(t *testing.T) {
 // A node with a simulated disk must ignore the free space of the machine that runs the test.
 func TestSimulatedDiskSpaceIsUnknown(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		onDisk := startDiskHarness(t, 1, nil).leader()
+		onDisk := startDiskHarness(t, 1, func(c *cluster.Config) { c.Host.WrapDisk = nil }).leader()
 		testutil.Eventually(t, "the node has measured its disk", func() error {
 			if free, needed := onDisk.DiskRoom(); free == 0 || needed == 0 {
 				return fmt.Errorf("%d bytes free, %d needed", free, needed)

@@ -17,6 +17,7 @@ import (
 	"github.com/semanode/sema/internal/host"
 	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/testutil/fewsyncs"
 )
 
 // electionTimeout is the election timeout of the nodes in a harness.
@@ -126,6 +127,7 @@ func (h *harness) newConfig(id string) cluster.Config {
 	} else {
 		cfg.DataDir = filepath.Join(h.t.TempDir(), id)
 		cfg.LogSegmentSize = 256 << 10 // faster to check and copy than the default
+		fewsyncs.Apply(&cfg.Host)
 	}
 	if h.kind == realHost {
 		cfg.GRPCAddr = "127.0.0.1:0"

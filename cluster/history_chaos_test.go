@@ -16,6 +16,7 @@ import (
 )
 
 func snapshotOften(c *cluster.Config) {
+	c.LogStore = cheapStore
 	c.SnapshotThreshold = 1
 	c.SnapshotInterval = time.Second
 	c.TrailingLogs = 1

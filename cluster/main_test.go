@@ -36,7 +36,11 @@ func TestMain(m *testing.M) {
 	if testutil.RaceEnabled {
 		testsPerCPU = 2
 	}
-	if err := flag.Set("test.parallel", strconv.Itoa(testsPerCPU*runtime.GOMAXPROCS(0))); err != nil {
+	parallel := testsPerCPU * runtime.GOMAXPROCS(0)
+	if runtime.GOOS != "linux" { // syncs can be so slow that more nodes would make each other miss their timeouts
+		parallel = 4
+	}
+	if err := flag.Set("test.parallel", strconv.Itoa(parallel)); err != nil {
 		panic(err)
 	}
 	flag.Parse()

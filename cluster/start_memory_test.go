@@ -19,6 +19,7 @@ func TestStartFailsIfStateExceedsMemory(t *testing.T) {
 	for _, saved := range []bool{true, false} {
 		runSimulated(t, fmt.Sprintf("snapshot=%v", saved), func(t *testing.T) {
 			h := startDiskHarness(t, 1, func(c *cluster.Config) {
+				c.LogStore = cheapStore
 				c.SnapshotThreshold = 1 << 40
 				if saved {
 					c.SnapshotInterval = 20 * time.Millisecond

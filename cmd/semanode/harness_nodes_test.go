@@ -18,6 +18,7 @@ import (
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/testutil/fewsyncs"
 	"github.com/semanode/sema/transport"
 )
 
@@ -167,6 +168,7 @@ func startEmbeddedNode(t testing.TB, changes ...func(*cluster.Config)) *cluster.
 	addr := loopback.FreeAddr()
 	cfg := cluster.Config{ID: "n1", DataDir: dataDir(t), RaftAddr: addr, GRPCAddr: loopback.FreeAddr(),
 		Peers: []cluster.Peer{{ID: "n1", Addr: addr}}, LogSegmentSize: 256 << 10}
+	fewsyncs.Apply(&cfg.Host)
 	for _, change := range changes {
 		change(&cfg)
 	}
@@ -218,7 +220,7 @@ func stoppedNodeDir(t *testing.T) string {
 	dir := filepath.Join(dataDir(t), "n1")
 	ctx := testContext(t)
 	node, err := cluster.Open(ctx, cluster.Config{ID: "n1", DataDir: dir, RaftAddr: "127.0.0.1:0", Peers: []cluster.Peer{{ID: "n1", Addr: "127.0.0.1:7001"}},
-		LogSegmentSize: 256 << 10, SnapshotInterval: 10 * time.Millisecond, SnapshotThreshold: 100, TrailingLogs: 10})
+		LogSegmentSize: 256 << 10, SnapshotInterval: 10 * time.Millisecond, SnapshotThreshold: 20, TrailingLogs: 10})
 	must(t, err)
 	must(t, node.WaitLeader(ctx))
 	owner := strings.Repeat("o", sema.MaxOwnerBytes)

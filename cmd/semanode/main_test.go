@@ -80,11 +80,18 @@ func benchmarking() bool { return flag.Lookup("test.bench").Value.String() != ""
 
 // setParallelism raises the default of -parallel, because most tests wait for a process, an election or a TTL. Under
 // the race detector they are CPU-bound instead.
+//
+// Outside Linux, there is no memory file system, so the nodes of all tests share one disk. If its syncs are slow, too
+// many nodes would make each other miss their election timeouts.
 func setParallelism() {
+	parallel := max(12, runtime.GOMAXPROCS(0))
+	if runtime.GOOS != "linux" {
+		parallel = 4
+	}
 	keep := testutil.RaceEnabled
 	flag.Visit(func(f *flag.Flag) { keep = keep || f.Name == "test.parallel" })
 	if !keep {
-		_ = flag.Set("test.parallel", strconv.Itoa(max(12, runtime.GOMAXPROCS(0)))) // the flag exists
+		_ = flag.Set("test.parallel", strconv.Itoa(parallel)) // the flag exists
 	}
 }
 

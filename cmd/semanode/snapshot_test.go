@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -195,11 +196,15 @@ func TestFailedSnapshotSaveLeavesNoFile(t *testing.T) {
 
 	endpoint := startEmbeddedNode(t).GRPCAddr()
 	cl := newClient(t, endpoint)
-	for i := range 700 { // about 200 KB
-		if _, err := cl.Acquire(testContext(t), fmt.Sprintf("job/%d", i), strings.Repeat("o", 256), time.Hour); err != nil {
-			t.Fatal(err)
-		}
+	var acquiring sync.WaitGroup // concurrent requests share their syncs
+	for i := range 700 {         // about 200 KB
+		acquiring.Go(func() {
+			if _, err := cl.Acquire(testContext(t), fmt.Sprintf("job/%d", i), strings.Repeat("o", 256), time.Hour); err != nil {
+				t.Error(err)
+			}
+		})
 	}
+	acquiring.Wait()
 	for _, how := range []string{"connection lost", "Ctrl-C"} {
 		proxy := newThrottlingProxy(t, endpoint, 100<<10)
 		p := start(t, "snapshot", "save", file, "--endpoints", proxy.addr)
