@@ -48,7 +48,11 @@ func Reserve() (string, error) {
 
 // FreeAddr is like [Reserve], but panics on error. It is for tests and benchmarks.
 func FreeAddr() string {
-	return must(Reserve())
+	addr, err := Reserve()
+	if err != nil {
+		panic(err)
+	}
+	return addr
 }
 
 // nextReservedPort returns the next port of the latest block, and reserves a new block when necessary.
@@ -89,11 +93,6 @@ var (
 // 127.0.0.1.
 func PickKept() (string, error) {
 	return findFree(nextKeptPort, tryListen)
-}
-
-// KeptAddr is like [PickKept], but panics on error. It is for tests.
-func KeptAddr() string {
-	return must(PickKept())
 }
 
 func nextKeptPort() int {
@@ -152,13 +151,6 @@ func Check(ctx context.Context) error {
 func unusable(action string, err error) error {
 	const advice = "check that the loopback interface is up with this address, and that no sandbox or firewall blocks it"
 	return fmt.Errorf("cannot %s 127.0.0.1: %w; %s", action, err, advice)
-}
-
-func must(addr string, err error) string {
-	if err != nil {
-		panic(err)
-	}
-	return addr
 }
 
 func at(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

@@ -138,7 +138,10 @@ func TestKeptAndFreeAddrsAreDisjoint(t *testing.T) {
 	}
 	drawn := map[string]bool{}
 	for range 3 {
-		addr := KeptAddr()
+		addr, err := PickKept()
+		if err != nil {
+			t.Fatal(err)
+		}
 		if addr < at(lowestKept) || addr >= at(lowestKept+keptPorts) || drawn[addr] {
 			t.Errorf("%s after %v", addr, drawn)
 		}
