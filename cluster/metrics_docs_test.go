@@ -42,6 +42,7 @@ func exportedMetrics(t *testing.T) (leader, follower map[string]*dto.MetricFamil
 		s := metricsHarness{registries: map[string]*prometheus.Registry{}}
 		s.harness = startDiskHarness(t, 2, func(c *cluster.Config) {
 			s.register(c)
+			c.Host.WrapDisk = nil // a wrapped disk has no metrics of its space
 			c.TLS = config
 			c.PeerTLS = func() *tls.Config { return config }
 		})

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -192,6 +193,9 @@ func TestServeWithoutQuorum(t *testing.T) {
 func TestServeLogsMissingInitialMembers(t *testing.T) {
 	t.Parallel()
 	c := newNodes(t, 3, "--log-level", "info", "--election-timeout", "100ms") // several election attempts per second
+	if runtime.GOOS != "linux" {
+		c.more = []string{"--log-level", "info"} // on a slow disk, such short elections would never succeed
+	}
 	c.start(0)
 	first := c.processes[0]
 	first.waitForStderr("waiting to join the cluster")
