@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -15,7 +16,9 @@ import (
 
 // The commands that semanode dev suggests work as printed, and dev removes its state on exit.
 func TestDevSuggestsWorkingCommands(t *testing.T) {
-	t.Parallel()
+	if runtime.GOOS == "linux" { // elsewhere, the syncs of other tests can make dev lose its leader
+		t.Parallel()
+	}
 	if lis, err := net.Listen("tcp", connect.DefaultEndpoint); err == nil {
 		defer lis.Close() // the default port is now in use, either here or by another process
 	}
