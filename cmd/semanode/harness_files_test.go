@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"syscall"
 	"testing"
 )
@@ -41,6 +42,19 @@ func dataDir(t testing.TB) string {
 		return t.TempDir()
 	}
 	dir, err := os.MkdirTemp(parent, "semanode-test-")
+	must(t, err)
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	return dir
+}
+
+// socketDir returns a temporary directory whose path is short enough for a socket, however long $TMPDIR is.
+func socketDir(t testing.TB) string {
+	t.Helper()
+	parent := "/tmp"
+	if runtime.GOOS == "windows" {
+		parent = ""
+	}
+	dir, err := os.MkdirTemp(parent, "sema")
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	return dir

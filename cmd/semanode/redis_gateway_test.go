@@ -92,14 +92,6 @@ func startGateway(t *testing.T, env []string, endpoints string, flags ...string)
 	return p, addr
 }
 
-// socketDir returns a directory whose path is short enough for a socket.
-func socketDir(t *testing.T) string {
-	dir, err := os.MkdirTemp("", "sema")
-	must(t, err)
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	return dir
-}
-
 func TestRedisClientAndLockExcludeEachOther(t *testing.T) {
 	t.Parallel()
 	endpoints := startEmbeddedNode(t).GRPCAddr()

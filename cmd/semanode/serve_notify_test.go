@@ -43,10 +43,7 @@ func (m serviceManager) nextMessage(timeout time.Duration) string {
 // A node sends READY only when it has caught up with a leader, and STOPPING when it receives SIGTERM.
 func TestServeNotifiesSystemd(t *testing.T) {
 	t.Parallel()
-	dir, err := os.MkdirTemp("", "sema") // t.TempDir() may be too long for a socket's path
-	must(t, err)
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	paths := []string{filepath.Join(dir, "notify")}
+	paths := []string{filepath.Join(socketDir(t), "notify")}
 	if runtime.GOOS == "linux" {
 		paths = append(paths, fmt.Sprintf("@sema-test-%d", os.Getpid()))
 	}
