@@ -79,7 +79,7 @@ func TestCommandInheritsProcessAttributes(t *testing.T) {
 		{"none ignored", `:`, `grep -E "Sig(Ign|Blk)" /proc/self/status`},
 		{"umask", `umask 027`, `umask`},
 		{"limits", `ulimit -S -n 200; ulimit -c 0; ulimit -S -s 4096`, `ulimit -a`},
-		{"descriptors", `exec 3</dev/null 5</etc/passwd 9>&1`, `f=$(mktemp); ls -l /proc/self/fd >$f; sed "s/.* \([0-9]* ->\)/\1/" $f | grep -v -e total -e pipe -e $f -e /proc/; rm $f`},
+		{"descriptors", `exec 3</dev/null 5</etc/passwd 9>&1`, `f=$(mktemp); ls -l /proc/self/fd >$f; sed "s/.* \([0-9]* ->\)/\1/" $f | grep -v -e total -e pipe -e ${f##*/} -e /proc/; rm $f`},
 		{"priority", `renice -n 3 $$ >/dev/null`, `nice`},
 		{"directory", `cd /usr/bin`, `pwd`},
 		{"environment", `export A="b  c" SEMA_NAME=x`, `echo "$A"`},
