@@ -58,18 +58,16 @@ func (g *group) members() []process {
 }
 
 // outsiders returns the descendants outside the command's group that must exit before the lock is released. If this lock
-// or an enclosing one may be lost, those are all of them. Otherwise the command may leave processes behind in other
-// groups, but not the command or the watchdog of a nested lock, or a wrapped session after an interrupt.
+// or an enclosing one may be lost, or if the job was canceled, those are all of them. Otherwise the command may leave
+// processes behind in other groups, but not the command or the watchdog of a nested lock.
 func (g *group) outsiders() []process {
 	t := g.recordSessions()
 	all := slices.DeleteFunc(g.descendants(t), g.contains)
-	if len(all) == 0 || g.outcome.Lost || g.lease.Context().Err() != nil {
+	lost := g.outcome.Lost || g.lease.Context().Err() != nil
+	if len(all) == 0 || lost || g.canceled() {
 		return all
 	}
-	failedAfterSignal := g.gotHangupOrQuit && g.outcome.Code != 0
-	if interrupted := g.gotTerminate || g.gotInterrupt || failedAfterSignal; !interrupted {
-		all = slices.DeleteFunc(all, g.sessions.contains)
-	}
+	all = slices.DeleteFunc(all, g.sessions.contains)
 	if g.mayBeStoppedByOuterLock() {
 		return all
 	}
@@ -79,15 +77,22 @@ func (g *group) outsiders() []process {
 			return false
 		}
 		holds := p.getenv(HoldsEnv)
-		return g.sessions.contains(p) || !strings.HasPrefix(ours, holds) || p.exiting // the environment of an exiting process is gone
+		return !strings.HasPrefix(ours, holds) || p.exiting // the environment of an exiting process is gone
 	})
 	return slices.DeleteFunc(nested, func(p process) bool { return !slices.Contains(all, p) })
 }
 
-// mayBeStoppedByOuterLock reports whether the command may have exited because an enclosing lock command stopped it. That
-// command sends SIGTERM to this process or, in older releases, directly to the command.
+// canceled reports whether a signal has canceled the job. Its descendants in other groups, such as a script's step under
+// timeout, did not receive that signal, and may still be doing the protected work.
+func (g *group) canceled() bool {
+	failedAfterSignal := g.gotHangupOrQuit && g.outcome.Code != 0
+	return g.gotInterrupt || g.gotTerminate || g.CtrlC || failedAfterSignal
+}
+
+// mayBeStoppedByOuterLock reports whether the command may have exited because an enclosing lock command stopped it. Older
+// releases send SIGTERM directly to the command, so this process sees only a failure.
 func (g *group) mayBeStoppedByOuterLock() bool {
-	return os.Getenv(HoldsEnv) != "" && (g.gotTerminate || g.outcome.Code != 0)
+	return os.Getenv(HoldsEnv) != "" && g.outcome.Code != 0
 }
 
 // send signals descendants. For the job of a nested lock command, that command receives SIGTERM instead, so that it can
