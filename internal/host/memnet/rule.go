@@ -21,11 +21,30 @@ type Rule struct {
 	// Loss is the probability that a packet is lost. As in TCP, it is retransmitted after 200 ms, then
 	// after 400 ms, and so on.
 	Loss float64
+	// BytesPerSecond, if not zero, limits the bandwidth. The packets of all selected links wait in one queue.
+	BytesPerSecond int
 
 	// Hits counts the packets that the rule blocked, delayed or lost, and the dials that it refused.
 	// Opening or closing a connection also sends a packet. A blocked packet is counted once a reader
 	// waits for it.
 	Hits atomic.Int64
+
+	mu        sync.Mutex
+	busyUntil time.Time // when the last packet leaves the queue of BytesPerSecond
+}
+
+// enqueue returns the time until a packet of the given size has passed the limit on bandwidth.
+func (r *Rule) enqueue(size int) time.Duration {
+	if r.BytesPerSecond == 0 {
+		return 0
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := time.Now()
+	wait := max(r.busyUntil.Sub(now), 0)
+	wait += time.Duration(size) * time.Second / time.Duration(r.BytesPerSecond)
+	r.busyUntil = now.Add(wait)
+	return wait
 }
 
 // Impose activates a rule. It returns an idempotent function that lifts the rule.
@@ -53,14 +72,14 @@ const (
 	maxLosses = 6
 )
 
-// delay returns the transit time of a packet that is sent now.
-func (n *Network) delay(from, to string) time.Duration {
+// delay returns the transit time of a packet with size bytes of data that is sent now.
+func (n *Network) delay(from, to string, size int) time.Duration {
 	d := n.latency()
 	for _, r := range *n.rules.Load() {
 		if r.Block || !r.Match(from, to) {
 			continue
 		}
-		extra := r.Delay
+		extra := r.Delay + r.enqueue(size)
 		if r.Jitter > 0 {
 			extra += time.Duration(n.random() * float64(r.Jitter))
 		}

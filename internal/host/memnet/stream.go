@@ -75,7 +75,7 @@ func (s *stream) connected() bool {
 
 // send queues a packet. The caller must hold mu.
 func (s *stream) send(p packet) {
-	p.due = time.Now().Add(s.from.net.delay(s.from.name, s.to.name))
+	p.due = time.Now().Add(s.from.net.delay(s.from.name, s.to.name, len(p.data)))
 	s.packets = append(s.packets, p)
 	wakeup.Signal(s.readable)
 }
