@@ -12,6 +12,7 @@
 //	  ownSnapshots   suspends local snapshots while the leader's is installed
 //	Transport        controls what is sent to other nodes, in which term, and when
 //	  pipeline       sends entries to a follower that is keeping up
+//	  catch_up       enlarges the requests to a follower that lags
 //	  backoff        delays entries for an unreachable member
 //	  rpcFilter      checks incoming requests before raft's main loop sees them
 //	follower_timing  estimates the followers' round trips and write times
@@ -70,6 +71,8 @@
 //     main loop.
 //   - In raft, a returning member can wait 10 s for entries. Here replication resumes at its first
 //     heartbeat response.
+//   - In raft, a follower catches up at 64 entries per round trip. Here a request grows to 1 MiB if
+//     the link is fast enough.
 //   - In raft, a pipeline can block forever (#612). Here it is closed after two election timeouts
 //     without progress.
 //   - In raft, a member's old address can acknowledge entries after a move. Here its responses are discarded.

@@ -32,9 +32,8 @@ type pipeline struct {
 // AppendEntriesPipeline implements [raft.Transport]. It refuses to open a pipeline until the follower
 // has nearly caught up.
 //
-// In a pipeline, raft sends one batch of 64 entries per new entry or, when idle, per CommitTimeout. A
-// follower that lacks 15,000 entries would need a minute. Without a pipeline, raft sends the next batch
-// as soon as the previous one is acknowledged.
+// In a pipeline, raft sends one request per new entry or, when idle, per CommitTimeout. Without a pipeline,
+// it sends the next request as soon as the previous one is acknowledged.
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	if t.isBehind(id) {
 		return nil, raft.ErrPipelineReplicationNotSupported // raft tries again later
@@ -56,7 +55,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	return p, nil
 }
 
-// isBehind reports whether a member lacks more entries than fit in one request. It uses raft's cached
+// isBehind reports whether a member lacks more entries than fit in one normal request. It uses raft's cached
 // last index, because the log store might block on the disk.
 func (t *Transport) isBehind(id raft.ServerID) bool {
 	r := t.raft.Load()
@@ -92,10 +91,12 @@ func (p *pipeline) forward() {
 				p.disconnect()
 				return
 			}
+			took := time.Since(f.Start())
 			p.trans.answered(p.member, f.Request(), f.Response())
+			p.trans.updateBudget(p.member, f.Request(), f.Response(), took)
 			if f.Response().Success {
 				p.trans.contacts.answered(p.member, f.Request().Term, p.trans.contacts.now()-time.Since(f.Start()))
-				p.timing.recordWrite(f.Request().Entries, f.Start(), time.Since(f.Start()))
+				p.timing.recordWrite(f.Request().Entries, f.Start(), took)
 			}
 			if !p.trans.awaitQuorum(p.member, f.Request(), f.Response()) {
 				p.disconnect()
@@ -138,6 +139,7 @@ func (rejectedAppend) Request() *raft.AppendEntriesRequest   { return new(raft.A
 func (rejectedAppend) Response() *raft.AppendEntriesResponse { return new(raft.AppendEntriesResponse) }
 
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	p.trans.extend(p.member, args)
 	if p.trans.newerTerm(args.Term) != 0 {
 		return nil, errDeposed
 	}
@@ -157,6 +159,7 @@ func (p *pipeline) disconnect() {
 // Close implements [raft.AppendPipeline]. Raft calls it once.
 func (p *pipeline) Close() error {
 	close(p.closed)
+	p.trans.budgets.reset(p.member)
 	p.trans.mu.Lock()
 	delete(p.trans.pipelines, p)
 	p.trans.mu.Unlock()
