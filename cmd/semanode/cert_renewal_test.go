@@ -3,13 +3,17 @@
 package main
 
 import (
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
@@ -40,6 +44,17 @@ func (d certDir) load(name string) *x509.Certificate {
 	pair, err := tls.LoadX509KeyPair(d.path(name+".pem"), d.path(name+"-key.pem"))
 	must(d.t, err)
 	return pair.Leaf
+}
+
+// expire replaces a certificate with a copy that has expired.
+func (d certDir) expire(name string) {
+	ca, err := tls.LoadX509KeyPair(d.path("ca.pem"), d.path("ca-key.pem"))
+	must(d.t, err)
+	cert := d.load(name)
+	cert.NotAfter = cert.NotBefore.Add(time.Second) // certificates are backdated
+	der, err := x509.CreateCertificate(rand.Reader, cert, ca.Leaf, cert.PublicKey, ca.PrivateKey)
+	must(d.t, err)
+	d.write(name+".pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})))
 }
 
 func TestCertRenewalKeepsHosts(t *testing.T) {
@@ -190,6 +205,59 @@ func TestCertClientWarnsIfItKeepsAnotherRole(t *testing.T) {
 			t.Errorf("cert client --force after cert %s: got %+v, want success", kind, r)
 		}
 		mustBeSilent("client a --keep")
+	}
+}
+
+// Whatever calls for a new certificate, "cert client" needs --force to replace that of a node or a gateway.
+func TestCertClientReplacesOtherRolesOnlyWithForce(t *testing.T) {
+	t.Parallel()
+	for state, cause := range map[string]func(d certDir, kind string){
+		"due":     func(d certDir, kind string) { d.cert(kind + " a --force --validity 1m").mustSucceed(d.t) },
+		"expired": func(d certDir, _ string) { d.expire("a") },
+		"another CA signs": func(d certDir, _ string) {
+			old := d.read("ca.pem")
+			d.cert("ca --force").mustSucceed(d.t)
+			d.write("ca.pem", d.read("ca.pem")+old)
+		},
+		"unknown CA":  func(d certDir, _ string) { d.cert("ca --force").mustSucceed(d.t) },
+		"damaged key": func(d certDir, _ string) { d.write("a-key.pem", "damaged") },
+		"missing key": func(d certDir, _ string) { must(d.t, os.Remove(d.path("a-key.pem"))) },
+	} {
+		for _, kind := range []string{"node", "gateway"} {
+			t.Run(kind+"/"+state, func(t *testing.T) {
+				t.Parallel()
+				d := newCertDir(t)
+				d.cert(kind + " a").mustSucceed(t)
+				cause(d, kind)
+				before := contents(t, d.dir)
+				r := d.cert("client a --keep")
+				if r.code != exitUsage {
+					t.Errorf("got %+v, want a usage error", r)
+				}
+				expectContains(t, r.stderr, `renew it with "cert `+kind+`"`, "--force")
+				expectUnchanged(t, before, contents(t, d.dir))
+
+				if r := d.cert("client a --keep --force"); r.code != exitOK {
+					t.Errorf("got %+v with --force, want success", r)
+				}
+				if usages := d.load("a").ExtKeyUsage; !slices.Equal(usages, []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}) {
+					t.Errorf("--force left a certificate with the usages %v, want a client's", usages)
+				}
+			})
+		}
+	}
+}
+
+func TestCertKeepRenewsExpiredCertificateOfSameRole(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"node", "client", "gateway"} {
+		d := newCertDir(t)
+		d.cert(kind + " a").mustSucceed(t)
+		d.expire("a")
+		d.cert(kind + " a --keep").mustSucceed(t)
+		if end := d.load("a").NotAfter; end.Before(time.Now()) {
+			t.Errorf("cert %s --keep left a certificate that expired at %v", kind, end)
+		}
 	}
 }
 

@@ -217,11 +217,18 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 	if err == nil && kept {
 		kept, err = f.isCurrent(cmd, r)
 	}
+	wrongRole := f.checkClientRole(r)
+	wouldRenew := f.keep && !f.force && !kept
+	if wrongRole != nil && wouldRenew {
+		return wrongRole // takes precedence over err, which only advises --force
+	}
 	if err != nil {
 		return err
 	}
 	if kept {
-		f.warnIfNotForClient(cmd, r)
+		if wrongRole != nil {
+			cmd.PrintErrf("semanode: %v\n", wrongRole)
+		}
 		return f.print(cmd, r.Name)
 	}
 	authority, err := f.authority()

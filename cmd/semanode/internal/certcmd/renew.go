@@ -65,24 +65,27 @@ func (f *certFlags) promotesToNode(r pki.Request) bool {
 	return isNode && !wasNode
 }
 
-// warnIfNotForClient warns if r is for a client, but the existing certificate is that of a node or a gateway. Replacing it
-// early could break the server that uses it.
-func (f *certFlags) warnIfNotForClient(cmd *cobra.Command, r pki.Request) {
+// checkClientRole returns an error if r is for a client, but the existing certificate is that of a node or a gateway.
+// Replacing it would break the server that uses it.
+func (f *certFlags) checkClientRole(r pki.Request) error {
 	if r.Server {
-		return
+		return nil
 	}
 	path, _ := f.paths(r.Name)
 	old, err := readCertificates(path)
 	if err != nil {
-		return // a missing or damaged certificate has no role
+		return nil // a missing or damaged certificate has no role
 	}
 	const advice = "choose another name, or use --force to replace it with a client's"
 	switch {
 	case transport.CheckNode(old[0]) == nil:
-		cmd.PrintErrf("semanode: %s is a node's certificate, and lets its owner join the cluster: %s\n", path, advice)
+		return exit.Usagef("%s is a node's certificate, and lets its owner join the cluster: renew it with \"cert node\", %s",
+			path, advice)
 	case !identity.HasUsage(old[0], x509.ExtKeyUsageClientAuth):
-		cmd.PrintErrf("semanode: %s is a gateway's certificate, and cannot identify a client: %s\n", path, advice)
+		return exit.Usagef("%s is a gateway's certificate, and cannot identify a client: renew it with \"cert gateway\", %s",
+			path, advice)
 	}
+	return nil
 }
 
 func unreadable(err error) bool { return errors.As(err, new(*fs.PathError)) }
