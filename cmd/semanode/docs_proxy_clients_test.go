@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/semanode/sema/internal/testutil"
 )
@@ -39,13 +40,15 @@ func buildTypeScript(t *testing.T) string {
 func startWaiter(t *testing.T, endpoint, dir, program string, args ...string) func() (string, error) {
 	t.Helper()
 	var out testutil.Buffer
-	cmd := exec.CommandContext(testContext(t), program, args...)
+	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "SEMANODE_ENDPOINTS="+endpoint)
 	cmd.Stdout = &out
 	cmd.Stderr = &out
 	must(t, cmd.Start())
 	wait := sync.OnceValues(func() (string, error) {
+		hung := time.AfterFunc(testutil.Timeout, func() { _ = cmd.Process.Kill() })
+		defer hung.Stop()
 		err := cmd.Wait()
 		return out.String(), err
 	})
@@ -73,8 +76,7 @@ func TestClientsBehindDocumentedProxies(t *testing.T) {
 
 	for _, program := range []string{"nginx", "haproxy"} {
 		t.Run(program, func(t *testing.T) {
-			// A single node never forwards a call, so the Go client has no reason to bypass the proxy.
-			proxy, grpcAddr := startProxy(t, program, startNodes(t, 1).grpc[0])
+			proxy, grpcAddr := startProxy(t, program, startUpstream(t))
 			startGo := func(owner string) *process {
 				return start(t, "lock", "--endpoints", grpcAddr, "--owner", owner, "job", "--", "echo", "held")
 			}
@@ -103,7 +105,7 @@ func TestClientsBehindDocumentedProxies(t *testing.T) {
 	}
 
 	t.Run("only HTTP2", func(t *testing.T) {
-		proxy, _ := startProxy(t, "haproxy", startNodes(t, 1).grpc[0], "default_backend sema_http", "default_backend sema_grpc")
+		proxy, _ := startProxy(t, "haproxy", startUpstream(t), "default_backend sema_http", "default_backend sema_grpc")
 		for _, wait := range []func() (string, error){startPython(t, proxy), startTypeScript(t, proxy)} {
 			out, _ := wait() // the program fails
 			expectContains(t, out, "InvalidRequest", "HTTP/1.1")

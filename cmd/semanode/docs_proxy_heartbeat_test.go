@@ -50,7 +50,7 @@ func TestProxiesForwardHeartbeatsDuringTheWait(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			proxy, _ := startProxy(t, test.program, startNodes(t, 1).grpc[0], test.edits...)
+			proxy, _ := startProxy(t, test.program, startUpstream(t), test.edits...)
 			release := proxy.acquire("job")
 
 			leaving, disconnect := context.WithCancel(testContext(t))
@@ -77,7 +77,7 @@ func TestBufferingProxyDeliversTheResultAfterHeartbeats(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	const directive = "proxy_connect_timeout 2s;"
-	proxy, _ := startProxy(t, "nginx", startNodes(t, 1).grpc[0], directive, directive+" proxy_ignore_headers X-Accel-Buffering;")
+	proxy, _ := startProxy(t, "nginx", startUpstream(t), directive, directive+" proxy_ignore_headers X-Accel-Buffering;")
 	proxy.acquire("job")
 	result := resultAfterHeartbeats(t, proxy.waitWithHeartbeats(testContext(t), "2s"))
 	if !strings.HasPrefix(result, `{"status":409,`) || !strings.HasSuffix(result, "}\n") {

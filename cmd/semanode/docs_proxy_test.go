@@ -30,9 +30,57 @@ access_log off; client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_pat
 %s}
 `
 
-// startProxy runs nginx or haproxy with the configuration from docs/operating/proxies.md. Edits are pairs of old and new text.
-// The first of the three nodes in the configuration is down, and the other two are node.
-func startProxy(t *testing.T, program, node string, edits ...string) (api httpEndpoint, grpcAddr string) {
+// upstream holds the addresses that replace those of one node in a documented configuration.
+type upstream struct{ grpc, metrics string }
+
+// startUpstreams starts n nodes that serve /readyz, and returns their addresses. The nodes advertise a closed port, so
+// clients cannot bypass the proxy.
+func startUpstreams(t *testing.T, n int, flags ...string) (*nodes, []upstream) {
+	t.Helper()
+	c := newNodes(t, n, append([]string{"--grpc-advertise", loopback.FreeAddr()}, flags...)...)
+	var upstreams []upstream
+	for i := range n {
+		c.metrics = append(c.metrics, loopback.FreeAddr())
+		upstreams = append(upstreams, upstream{c.grpc[i], c.metrics[i]})
+	}
+	c.startAll()
+	return c, upstreams
+}
+
+// startUpstream starts a single node, and returns three upstreams. The first refuses connections but passes its health
+// check, like a node that has just crashed. The other two are the running node.
+func startUpstream(t *testing.T, flags ...string) []upstream {
+	t.Helper()
+	_, running := startUpstreams(t, 1, flags...)
+	crashed := upstream{grpc: loopback.FreeAddr(), metrics: running[0].metrics}
+	return []upstream{crashed, running[0], running[0]}
+}
+
+// replaceUpstreams replaces the client addresses and health check ports of the nodes in a documented configuration.
+func replaceUpstreams(t *testing.T, config string, upstreams []upstream) string {
+	t.Helper()
+	for i, node := range upstreams {
+		_, checkPort, err := net.SplitHostPort(node.metrics)
+		must(t, err)
+		documented := fmt.Sprintf("10.0.0.%d:7362", i+1)
+		config = strings.ReplaceAll(config, documented+" check port 7390", node.grpc+" check port "+checkPort)
+		config = strings.ReplaceAll(config, documented, node.grpc)
+	}
+	if strings.Contains(config, "port 7390") {
+		t.Fatal("the configuration has a health check port that this test does not replace")
+	}
+	return config
+}
+
+// startProxy is like startCheckingProxy, but HAProxy does not close connections because a busy machine delays a health check.
+func startProxy(t *testing.T, program string, upstreams []upstream, edits ...string) (api httpEndpoint, grpcAddr string) {
+	t.Helper()
+	return startCheckingProxy(t, program, upstreams, append([]string{"inter 1s", "inter 1m"}, edits...)...)
+}
+
+// startCheckingProxy runs nginx or haproxy with the configuration from docs/operating/proxies.md. Edits are pairs of old
+// and new text.
+func startCheckingProxy(t *testing.T, program string, upstreams []upstream, edits ...string) (api httpEndpoint, grpcAddr string) {
 	t.Helper()
 	binary, err := exec.LookPath(program)
 	if err != nil {
@@ -52,8 +100,8 @@ func startProxy(t *testing.T, program, node string, edits ...string) (api httpEn
 	if program == "nginx" {
 		grpcAddr = loopback.FreeAddr()
 	}
-	config := strings.NewReplacer("10.0.0.1:7362", loopback.FreeAddr(), "10.0.0.2:7362", node, "10.0.0.3:7362", node,
-		"10.0.0.9:8080", addr, "10.0.0.9:8081", grpcAddr).Replace(block[1])
+	config := replaceUpstreams(t, block[1], upstreams)
+	config = strings.NewReplacer("10.0.0.9:8080", addr, "10.0.0.9:8081", grpcAddr).Replace(config)
 	for _, match := range regexp.MustCompile(`\S*:\d+`).FindAllString(config, -1) {
 		if !strings.HasPrefix(match, "127.") {
 			t.Fatalf("the configuration has the address %s, which this test does not replace", match)
@@ -172,8 +220,8 @@ func TestDocumentedProxies(t *testing.T) {
 	for _, program := range []string{"nginx", "haproxy"} {
 		t.Run(program, func(t *testing.T) {
 			t.Parallel()
-			node := startNodes(t, 1, "--allowed-hosts", "locks.example.com")
-			proxy, _ := startProxy(t, program, node.grpc[0])
+			upstreams := startUpstream(t, "--allowed-hosts", "locks.example.com")
+			proxy, _ := startProxy(t, program, upstreams)
 
 			release := proxy.acquire("job")
 			disconnect := proxy.wait(`"name":"job","owner":"gone"`)
@@ -202,8 +250,8 @@ func TestDocumentedProxies(t *testing.T) {
 func TestWebUIBehindPlainNginx(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	node := startNodes(t, 1, "--allowed-hosts", "locks.example.com")
-	proxy, _ := startProxy(t, "nginx", node.grpc[0], "proxy_set_header", "#")
+	upstreams := startUpstream(t, "--allowed-hosts", "locks.example.com")
+	proxy, _ := startProxy(t, "nginx", upstreams, "proxy_set_header", "#")
 
 	proxy.expect(200, "/page/api.js", "", "Origin: http://"+proxy.addr)
 	release := proxy.acquire("job")
