@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -97,7 +98,9 @@ func TestTerminalSignalStopsOtherGroups(t *testing.T) {
 					return string(name) == "cat\n"
 				})
 				s.types(tc.keys)
-				s.waitForStdout(fmt.Sprintf("ended: %+v", outcome{code: tc.code}))
+				// With job control, bash exits after Ctrl-C, possibly before the test has read the terminal's output.
+				ended := fmt.Sprintf("ended: %+v", outcome{code: tc.code})
+				testutil.Until(t, "the screen shows "+ended, func() bool { return strings.Contains(s.screen(), ended) })
 				wantStepRunning(t, step, tc.survives)
 			})
 		}
