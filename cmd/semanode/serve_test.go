@@ -49,7 +49,7 @@ func TestServeStartupErrorsChangeNoFiles(t *testing.T) {
 		{"corrupt log", damageFiles("wal/*.wal", func(data []byte) []byte {
 			data[300] ^= 1
 			return data
-		}), nil, []string{"the log", ".wal is damaged after byte"}},
+		}), nil, []string{"the log", ".wal is damaged after byte", "if this is the only node, restore a backup"}},
 		{"truncated log", damageFiles("wal/*.wal", func(data []byte) []byte { return data[:4096] }), nil, []string{"the log", ".wal is truncated"}},
 		{"lost segment", func(t *testing.T, dir string) {
 			must(t, os.RemoveAll(filepath.Join(dir, "wal")))

@@ -17,13 +17,14 @@ import (
 
 // RecoveryAdvice explains how to replace a node whose disk is damaged. The node must not restart with
 // the same ID and an empty directory, because its votes were lost with the disk.
-const RecoveryAdvice = rejoinAdvice + ", or restore this directory exactly as it was when the node last ran (never an older copy); " +
-	availabilityNote
+const RecoveryAdvice = "restore this directory exactly as it was when the node last ran (never an older copy), or replace it: " +
+	replacementAdvice
 
-const (
-	rejoinAdvice     = "remove this node (semanode remove) and start it with an empty directory and --join (Config.Join)"
-	availabilityNote = "the other nodes keep serving as long as they form a majority"
-)
+// replacementAdvice covers both sizes of cluster, because the current membership is part of the unusable data.
+// node.json lists only the initial members.
+const replacementAdvice = "if the cluster has other nodes, remove this node (semanode remove) and start it with an empty directory " +
+	"and --join (Config.Join); the other nodes keep serving as long as they form a majority; " +
+	"if this is the only node, restore a backup (semanode snapshot restore)"
 
 // errMixedHistory reports a log whose entries are intact but cannot all belong to one history. A
 // deposed leader running an older version, which does not check for a newer term, may have sent some of
@@ -33,9 +34,11 @@ var errMixedHistory = errors.New("either a deposed leader running an older versi
 	"or the files in the directory date from different times")
 
 // unusableError returns the error for an unusable part of the disk, including the fix. If a newer
-// version wrote the data or memory is insufficient, the disk is intact and the node need not be
-// replaced.
+// version wrote the data, or a permission or resource is missing, the node need not be replaced.
 func unusableError(what string, err error) error {
+	if isHostError(err) {
+		return hostError(what, err)
+	}
 	if errors.Is(err, fsm.ErrTooNew) {
 		return fmt.Errorf("%s: %w; the data on disk is intact: "+
 			"start this node with the semanode version that it last ran, or a newer one", what, err)
@@ -44,7 +47,7 @@ func unusableError(what string, err error) error {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	if errors.Is(err, errMixedHistory) {
-		return fmt.Errorf("%s is intact but mixes entries from two histories: %w; %s; %s", what, err, rejoinAdvice, availabilityNote)
+		return fmt.Errorf("%s is intact but mixes entries from two histories: %w; %s", what, err, replacementAdvice)
 	}
 	return fmt.Errorf("%s is damaged: %w; %s", what, err, RecoveryAdvice)
 }
@@ -58,7 +61,7 @@ func check(dir string, store LogStore, level int, maxState uint64) error {
 	if err != nil {
 		return fmt.Errorf("snapshots in %s: %w", filepath.Join(dir, snapshotDir), err)
 	}
-	last, err := checkSnapshots(dir, snapshots, level, maxState)
+	last, err := checkSnapshots(snapshots, level, maxState)
 	if err != nil {
 		return err
 	}
@@ -112,6 +115,9 @@ func checkNoOtherLog(dir string, bolt *boltStore) error {
 	other, err := disklog.Check(filepath.Join(dir, walDir), bolt)
 	if errors.Is(err, disklog.ErrNoTable) {
 		return nil
+	}
+	if isHostError(err) {
+		return err
 	}
 	if err == nil {
 		last, err = other.LastIndex()

@@ -7,7 +7,8 @@
 //	              if present, holds the reason why no node may start here
 //	wal/          the log, if it is stored in a WAL: segments <first index>-<id>.wal,
 //	              the preallocated next, and a reserve for a full disk; see package disklog
-//	snapshots/    the two newest snapshots, each a meta.json and a state.bin with a CRC-64
+//	snapshots/    the two newest snapshots, each a meta.json and a state.bin with a CRC-64;
+//	              anything there without a snapshot's name is ignored
 //	history/      the locks that have ended; see package history
 //	restoring     present while a backup is being restored; see [Restore]
 //	data-missing  left by a node whose data disappeared while it ran; see [MissingMark]
@@ -19,7 +20,8 @@
 // the reverse, and [Convert] moves the log from one store to the other.
 //
 // Damaged data is rejected rather than repaired, because a node that forgets its votes or
-// acknowledged entries could let two clients hold the same lock.
+// acknowledged entries could let two clients hold the same lock. An error of permissions or resources is never
+// reported as damage.
 //
 // # Crash recovery
 //

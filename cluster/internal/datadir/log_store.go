@@ -94,6 +94,9 @@ type openError struct {
 }
 
 func (e *openError) Error() string {
+	if isHostError(e.cause) {
+		return hostError("the log "+e.path, e.cause).Error()
+	}
 	return fmt.Sprintf("cannot open the log %s: %v; %s", e.path, e.cause, RecoveryAdvice)
 }
 

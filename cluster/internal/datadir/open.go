@@ -57,7 +57,8 @@ func (d *Disk) Reusable() uint64 {
 
 // Open opens a claimed directory for its node. It first checks everything in it, and removes what an interrupted
 // restore, conversion or snapshot has left behind.
-func Open(o Options) (*Disk, error) {
+func Open(o Options) (_ *Disk, err error) {
+	defer func() { err = explainPermission(o.Dir, err) }()
 	if err := endRestore(o.Dir, o.Record); err != nil {
 		return nil, err
 	}

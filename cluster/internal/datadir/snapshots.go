@@ -5,9 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/internal/host/osfile"
@@ -21,20 +19,6 @@ const (
 
 	retainedSnapshots = 2
 )
-
-// SnapshotStore is raft's store of snapshot files. On Windows, it overrides some methods.
-type SnapshotStore struct {
-	*raft.FileSnapshotStore
-	dir string // contains a directory for each snapshot
-}
-
-func snapshotStore(dir string, log hclog.Logger) (*SnapshotStore, error) {
-	store, err := raft.NewFileSnapshotStoreWithLogger(dir, retainedByRaft, log)
-	if err != nil {
-		return nil, err
-	}
-	return &SnapshotStore{FileSnapshotStore: store, dir: filepath.Join(dir, snapshotDir)}, nil
-}
 
 // openSnapshots opens the snapshot store and returns the last index that the newest snapshot covers. It
 // first removes unfinished snapshots and, if disk space is short, all but the newest.
@@ -99,12 +83,14 @@ func restrictPermissions(dir string) error {
 // ignore and keep forever. It also syncs the directory, so that a power failure cannot bring back
 // snapshots that raft removed.
 func (s *SnapshotStore) removeUnfinished() error {
-	entries, err := os.ReadDir(s.dir)
-	for _, entry := range entries {
-		path := filepath.Join(s.dir, entry.Name())
-		if strings.HasSuffix(path, unfinishedSuffix) || !exists(filepath.Join(path, snapshotMeta)) {
-			err = errors.Join(err, osfile.RemoveAll(path))
+	finished, unfinished, err := snapshotNames(s.dir)
+	for _, name := range finished {
+		if _, err := os.Stat(filepath.Join(s.dir, name, snapshotMeta)); errors.Is(err, fs.ErrNotExist) {
+			unfinished = append(unfinished, name)
 		}
+	}
+	for _, name := range unfinished {
+		err = errors.Join(err, osfile.RemoveAll(filepath.Join(s.dir, name)))
 	}
 	return errors.Join(err, s.ReapSnapshots(), osfile.SyncDir(s.dir))
 }

@@ -2,5 +2,9 @@
 
 package datadir
 
-// retainedByRaft is the number of snapshots beyond which raft removes the oldest.
-const retainedByRaft = retainedSnapshots
+import "os"
+
+// syncNewSnapshot does nothing, because raft has already synced the directory.
+func syncNewSnapshot(string) error { return nil }
+
+func removeSnapshot(path string) error { return os.RemoveAll(path) }
