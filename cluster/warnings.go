@@ -15,7 +15,8 @@ const warningPeriod = time.Second
 // warnings returns the problems in this node's setup that could cause delays, an outage or data loss. Each names
 // its remedy, and keeps the same text for as long as it applies. Every status request calls warnings, so it must be cheap.
 func (n *Node) warnings() []string {
-	return slices.Concat(n.peersWarnings(), n.certificateWarnings(), n.loadWarnings(), n.clockTokensWarnings())
+	return slices.Concat(n.peersWarnings(), n.certificateWarnings(), n.loadWarnings(), n.clockTokensWarnings(),
+		n.commitStallWarnings())
 }
 
 // peersWarnings warns if this node would bootstrap a second cluster after losing its disk.
