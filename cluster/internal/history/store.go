@@ -90,7 +90,7 @@ func (s *store) load() (reason string, ok bool) {
 	rebuild := err != nil && len(sizes) > 0
 	switch {
 	case rebuild:
-		s.warn.Warn("skipping damaged history file", "file", manifestName, "error", err)
+		s.warn.Warn("skipping unreadable history file", "file", manifestName, "error", err)
 		reason = reasonDamaged
 	case err != nil || s.Closed:
 		reason = reasonDisabled
@@ -114,7 +114,7 @@ func (s *store) load() (reason string, ok bool) {
 		for _, f := range s.Files[stream] {
 			s.lastNumber = max(s.lastNumber, fileNumber(stream, f.Name))
 			if err := s.loadFile(stream, f, sizes[f.Name]); err != nil {
-				s.warn.Warn("skipping damaged history file", "file", f.Name, "error", err)
+				s.warn.Warn("skipping unreadable history file", "file", f.Name, "error", err)
 				damage = append(damage, lostBlocks(f.From, f.To, reasonDamaged))
 				f.damaged = true
 				if last := lastPosition(s.blocks[stream]); last.Index < intact.Index {
