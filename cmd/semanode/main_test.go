@@ -69,7 +69,8 @@ func setEnvironment() {
 		}
 	}
 	os.Setenv("GORACE", "atexit_sleep_ms=0") // by default, the race detector delays every exit by a second
-	if runtime.GOOS != "linux" {             // each vote takes six syncs, and all nodes share a disk that may be slow
+	if runtime.GOOS != "linux" {
+		// Each vote takes six syncs, and all nodes share a disk that may be slow.
 		os.Setenv("SEMANODE_ELECTION_TIMEOUT", "2s")
 	}
 	if !testutil.LongEnabled() && !benchmarking() {
