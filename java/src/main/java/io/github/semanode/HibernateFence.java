@@ -19,6 +19,7 @@ import org.hibernate.type.ComponentType;
 import org.hibernate.type.EntityType;
 import org.hibernate.type.OneToOneType;
 import org.hibernate.type.Type;
+import org.jspecify.annotations.Nullable;
 
 /** Implements {@link JpaFence}, which must load without Hibernate in order to reject other providers. */
 final class HibernateFence {
@@ -142,11 +143,10 @@ final class HibernateFence {
      */
     private void forgetTargets(Object entity) {
         EntityPersister persister = session.getEntityPersister(null, entity);
-        Object id = persister.getIdentifier(entity, session);
-        forgetTargets(id, persister.getPropertyTypes(), persister.getValues(entity));
+        forgetTargets(entity, persister.getPropertyTypes(), persister.getValues(entity));
     }
 
-    private void forgetTargets(Object ownerId, Type[] types, Object[] values) {
+    private void forgetTargets(Object owner, Type[] types, Object[] values) {
         for (int i = 0; i < types.length; i++) {
             Object value = values[i];
             boolean isLoaded = value != null && !LazyPropertyInitializer.UNFETCHED_PROPERTY.equals(value);
@@ -154,15 +154,15 @@ final class HibernateFence {
                 continue;
             }
             if (types[i] instanceof ComponentType embedded) {
-                forgetTargets(ownerId, embedded.getSubtypes(), embedded.getPropertyValues(value));
+                forgetTargets(owner, embedded.getSubtypes(), embedded.getPropertyValues(value));
             } else if (types[i] instanceof EntityType association) {
-                forgetTarget(ownerId, association, value);
+                forgetTarget(owner, association, value);
             }
         }
     }
 
     @SuppressWarnings("removal") // Hibernate 6.6 and 7.4 build their own keys with getPropertyType
-    private void forgetTarget(Object ownerId, EntityType association, Object target) {
+    private void forgetTarget(Object owner, EntityType association, Object target) {
         String property = association.getRHSUniqueKeyPropertyName();
         boolean isUnloaded = target instanceof HibernateProxy proxy
                 && proxy.getHibernateLazyInitializer().isUninitialized();
@@ -171,16 +171,28 @@ final class HibernateFence {
         }
         PersistenceContext context = session.getPersistenceContext();
         EntityPersister persister = association.getAssociatedEntityPersister(session.getFactory());
-        Object value =
-                association.isOneToOne() ? ownerId : persister.getPropertyValue(context.unproxy(target), property);
+        Type propertyType = persister.getPropertyType(property);
+        Object value = association.isOneToOne()
+                ? referencedValue(owner, propertyType)
+                : persister.getPropertyValue(context.unproxy(target), property);
         if (value == null) {
             return;
         }
-        EntityUniqueKey key = new EntityUniqueKey(
-                persister.getEntityName(), property, value, persister.getPropertyType(property), session.getFactory());
+        EntityUniqueKey key =
+                new EntityUniqueKey(persister.getEntityName(), property, value, propertyType, session.getFactory());
         if (context.getEntity(key) != null) {
             context.addEntity(key, null); // there is no method that removes a key
         }
+    }
+
+    /** Returns the value that a foreign key to the entity contains: its ID, or the unique property that is mapped. */
+    private @Nullable Object referencedValue(Object entity, Type foreignKey) {
+        EntityPersister persister = session.getEntityPersister(null, entity);
+        String property = foreignKey instanceof EntityType reference ? reference.getRHSUniqueKeyPropertyName() : null;
+        if (property == null) {
+            return persister.getIdentifier(entity, session);
+        }
+        return persister.getPropertyValue(entity, property);
     }
 
     private Stream<Map.Entry<Object, EntityEntry>> entries() {
