@@ -67,6 +67,21 @@ func TestForwardedSignalStopsOtherGroups(t *testing.T) {
 	}
 }
 
+// In a script on a terminal, "kill %1" reaches the command but not lock.
+func TestSignalToCommandStopsOtherGroups(t *testing.T) {
+	t.Parallel()
+	for sig, survives := range map[syscall.Signal]bool{syscall.SIGTERM: false, syscall.SIGHUP: false, syscall.SIGUSR1: true} {
+		t.Run(sig.String(), func(t *testing.T) {
+			t.Parallel()
+			r := startRunner(t, shortWindDown, startStep(inNewGroup)+" wait")
+			step := waitForStep(t, r.process)
+			must(t, syscall.Kill(parentOf(t, step), sig))
+			expectContains(t, r.result().stderr, fmt.Sprintf("ended: %+v", outcome{code: 128 + int(sig)}))
+			wantStepRunning(t, step, survives)
+		})
+	}
+}
+
 // These signals go from the terminal to the command, and lock sees only how the command ends.
 func TestTerminalSignalStopsOtherGroups(t *testing.T) {
 	t.Parallel()

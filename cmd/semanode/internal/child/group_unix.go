@@ -44,7 +44,8 @@ type group struct {
 
 	gotInterrupt     bool      // this process received SIGINT and forwarded it
 	gotTerminate     bool      // likewise for SIGTERM
-	gotHangupOrQuit  bool      // the command received SIGHUP or SIGQUIT, which it may treat as harmless
+	gotHangupOrQuit  bool      // likewise for SIGHUP or SIGQUIT, which the command may treat as harmless
+	endedByRequest   bool      // one of stopRequests terminated the command; it may have bypassed this process
 	stopBegan        time.Time // when the group was sent SIGTERM, or zero
 	cutOff           bool      // the stop began with a revocation or the maximum hold time
 	leftoversUntil   time.Time // end of the grace period for processes that outlive the command
@@ -249,9 +250,7 @@ func (g *group) reap() {
 			g.reaped = true
 			g.outcome.Code = exit.Signaled + int(status.Signal())
 			g.CtrlC = status.Signal() == syscall.SIGINT && !g.gotInterrupt && g.terminal.fd >= 0
-			if isHangupOrQuit(status.Signal()) { // a terminal sends these directly to the command
-				g.gotHangupOrQuit = true
-			}
+			g.endedByRequest = slices.Contains(stopRequests, status.Signal())
 			g.reportCrash(status.Signal())
 		case status.Exited():
 			g.reaped = true
@@ -294,16 +293,18 @@ func (g *group) done() bool {
 func (g *group) forward(sig os.Signal) {
 	g.gotInterrupt = g.gotInterrupt || sig == syscall.SIGINT
 	g.gotTerminate = g.gotTerminate || sig == syscall.SIGTERM
-	g.gotHangupOrQuit = g.gotHangupOrQuit || isHangupOrQuit(sig)
+	g.gotHangupOrQuit = g.gotHangupOrQuit || sig == syscall.SIGHUP || sig == syscall.SIGQUIT
 	if sig != syscall.SIGPIPE { // concerns this process's stderr, not the command
 		g.signal(sig.(syscall.Signal))
 	}
 }
 
-func isHangupOrQuit(sig os.Signal) bool { return sig == syscall.SIGHUP || sig == syscall.SIGQUIT }
+// stopRequests are the signals with which a user or a terminal cancels a job.
+var stopRequests = []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM}
 
 func (g *group) signal(sig syscall.Signal) {
-	if !g.gone && slices.Contains([]syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGKILL}, sig) {
+	mayEndProcesses := sig == syscall.SIGKILL || slices.Contains(stopRequests, sig)
+	if !g.gone && mayEndProcesses {
 		g.recordSessions()
 	}
 	switch {

@@ -86,7 +86,7 @@ func (g *group) outsiders() []process {
 // timeout, did not receive that signal, and may still be doing the protected work.
 func (g *group) canceled() bool {
 	failedAfterSignal := g.gotHangupOrQuit && g.outcome.Code != 0
-	return g.gotInterrupt || g.gotTerminate || g.CtrlC || failedAfterSignal
+	return g.gotInterrupt || g.gotTerminate || g.endedByRequest || failedAfterSignal
 }
 
 // mayBeStoppedByOuterLock reports whether the command may have exited because an enclosing lock command stopped it. Older
