@@ -32,7 +32,7 @@ type requestBudgets struct {
 type requestBudget struct {
 	term   uint64
 	bytes  int
-	normal time.Duration // the response time of a request that was not extended
+	normal time.Duration // the response time of a request that was neither extended nor queued
 }
 
 // get returns a member's budget in bytes. It is zero until the member has accepted entries in the term.
@@ -45,24 +45,33 @@ func (b *requestBudgets) get(id raft.ServerID, term uint64) int {
 	return 0
 }
 
-// accepted records that a member accepted a request after the time took. It scales the budget so that the next response
-// takes at most allowance longer than a normal one.
-func (b *requestBudgets) accepted(id raft.ServerID, args *raft.AppendEntriesRequest, took, allowance time.Duration) {
-	if len(args.Entries) == 0 {
+// A timedRequest is a request and the time until its response.
+type timedRequest struct {
+	args      *raft.AppendEntriesRequest
+	took      time.Duration
+	pipelined bool // took includes the wait for earlier requests
+}
+
+// accepted records that a member accepted a request. It scales the budget so that the next response takes about
+// allowance longer than a normal one.
+func (b *requestBudgets) accepted(id raft.ServerID, r timedRequest, allowance time.Duration) {
+	if len(r.args.Entries) == 0 {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	normal := took
-	if extended := len(args.Entries) > MaxAppendEntries; extended {
-		normal = min(took, b.byMember[id].normal)
+	previous, known := b.byMember[id]
+	mayBeSlower := r.pipelined || len(r.args.Entries) > MaxAppendEntries
+	normal := r.took
+	if known && mayBeSlower {
+		normal = min(normal, previous.normal)
 	}
-	growth := min(float64(normal+allowance)/float64(max(took, 1)), maxGrowth)
-	bytes := min(growth*float64(encodedBytes(args.Entries...)), maxExtendedBytes)
+	growth := min(float64(normal+allowance)/float64(max(r.took, 1)), maxGrowth)
+	bytes := min(growth*float64(encodedBytes(r.args.Entries...)), maxExtendedBytes)
 	if b.byMember == nil {
 		b.byMember = map[raft.ServerID]requestBudget{}
 	}
-	b.byMember[id] = requestBudget{term: args.Term, bytes: int(bytes), normal: normal}
+	b.byMember[id] = requestBudget{term: r.args.Term, bytes: int(bytes), normal: normal}
 }
 
 // reset makes the next request to a member one of the normal size.
@@ -76,14 +85,18 @@ func encodedBytes(entries ...*raft.Log) int {
 	return dataBytes(entries) + len(entries)*entryOverhead
 }
 
-// updateBudget records the response to a request. Heartbeats share the link with entries, so an extended request may
-// delay them by only a quarter of the election timeout.
-func (t *Transport) updateBudget(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, took time.Duration) {
-	if resp.Success {
-		t.budgets.accepted(id, args, took, t.cfg.ElectionTimeout/4)
-	} else {
+// updateBudget records the response to a request. Heartbeats share the link with entries, so extended requests should
+// delay them by only about a quarter of the election timeout.
+func (t *Transport) updateBudget(id raft.ServerID, r timedRequest, resp *raft.AppendEntriesResponse) {
+	if !resp.Success {
 		t.budgets.reset(id)
+		return
 	}
+	allowance := t.cfg.ElectionTimeout / 4
+	if r.pipelined {
+		allowance /= 2 // several requests are extended before a response shows their effect
+	}
+	t.budgets.accepted(id, r, allowance)
 }
 
 // extend appends further entries to a full request, within the member's budget.

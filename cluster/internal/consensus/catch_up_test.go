@@ -31,13 +31,34 @@ func TestBudgetFollowsResponseTimes(t *testing.T) {
 		{"so does an extended one that is faster", 80, 50 * time.Millisecond, 240},
 		{"the size is limited", 10_000, 0, maxExtendedBytes / entryOverhead},
 	} {
-		budgets.accepted("n2", &raft.AppendEntriesRequest{Term: 1, Entries: entriesFrom(1, step.entries)}, step.took, allowance)
+		args := &raft.AppendEntriesRequest{Term: 1, Entries: entriesFrom(1, step.entries)}
+		budgets.accepted("n2", timedRequest{args: args, took: step.took}, allowance)
 		if got := budgets.get("n2", 1) / entryOverhead; got != step.want {
 			t.Errorf("%s: got a budget of %d entries, want %d", step.name, got, step.want)
 		}
 	}
 	if budgets.get("n2", 2) != 0 || budgets.get("n3", 1) != 0 {
 		t.Error("the budget applies to another term or member")
+	}
+}
+
+// A burst fills the pipeline, and each response waits for the earlier ones. Heartbeats wait for all requests that replace them.
+func TestBurstInPipelineLeavesTimeForHeartbeats(t *testing.T) {
+	const electionTimeout = 400 * time.Millisecond
+	for perRequest := time.Millisecond; perRequest < electionTimeout; perRequest += time.Millisecond {
+		trans := &Transport{cfg: TransportConfig{ElectionTimeout: electionTimeout}}
+		args := &raft.AppendEntriesRequest{Term: 1, Entries: entriesFrom(1, MaxAppendEntries)}
+		normalBytes := encodedBytes(args.Entries...)
+		var added time.Duration
+		for i := range maxInFlight {
+			request := timedRequest{args: args, took: time.Duration(i+1) * perRequest, pipelined: true}
+			trans.updateBudget("n2", request, &raft.AppendEntriesResponse{Success: true})
+			addedBytes := max(trans.budgets.get("n2", 1)-normalBytes, 0)
+			added += perRequest * time.Duration(addedBytes) / time.Duration(normalBytes)
+		}
+		if added > electionTimeout/4 {
+			t.Errorf("with %v per request, the extensions take %v, want at most %v", perRequest, added, electionTimeout/4)
+		}
 	}
 }
 
@@ -72,7 +93,7 @@ func TestExtendedRequestIsNotSentIfTermEndsWhileReading(t *testing.T) {
 				}
 			}
 			args := &raft.AppendEntriesRequest{Term: term, Entries: entriesFrom(1, MaxAppendEntries)}
-			trans.budgets.accepted("n2", args, time.Millisecond, time.Second)
+			trans.budgets.accepted("n2", timedRequest{args: args, took: time.Millisecond}, time.Second)
 			var resp raft.AppendEntriesResponse
 			if pipelined {
 				_, _ = pipe.AppendEntries(args, &resp) // TestNothingIsSentForEndedTerm checks the results

@@ -93,7 +93,7 @@ func (p *pipeline) forward() {
 			}
 			took := time.Since(f.Start())
 			p.trans.answered(p.member, f.Request(), f.Response())
-			p.trans.updateBudget(p.member, f.Request(), f.Response(), took)
+			p.trans.updateBudget(p.member, timedRequest{args: f.Request(), took: took, pipelined: true}, f.Response())
 			if f.Response().Success {
 				p.trans.contacts.answered(p.member, f.Request().Term, p.trans.contacts.now()-time.Since(f.Start()))
 				p.timing.recordWrite(f.Request().Entries, f.Start(), took)
