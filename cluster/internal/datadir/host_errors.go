@@ -35,7 +35,7 @@ func isHostError(err error) bool {
 // hostError returns the error for a part of the disk that is inaccessible because of permissions or resources.
 func hostError(what string, err error) error {
 	if errors.Is(err, fs.ErrPermission) {
-		return fmt.Errorf("cannot open %s: %w", what, err) // explainPermission adds the fix
+		return fmt.Errorf("cannot open %s: %w", what, err) // at a start, explainPermission adds the fix
 	}
 	return fmt.Errorf("cannot open %s: %w; correct this on the host, then try again with the same data directory", what, err)
 }

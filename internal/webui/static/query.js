@@ -120,7 +120,7 @@ const gapReasons = new Map([
   ['snapshot', 'the node caught up from a snapshot'],
   ['overflow', 'the node could not record fast enough'],
   ['disk', 'the disk was too full, or a write failed'],
-  ['damaged', 'a history file is damaged'],
+  ['damaged', 'a history file is unreadable'],
   ['disabled', 'history was off'],
   ['crash', 'the node crashed'],
   ['restore', 'the cluster was restored from a backup'],

@@ -220,7 +220,7 @@ var gapReasons = map[string]string{
 	"snapshot":  "the node received this period as a snapshot",
 	"overflow":  "the node could not record locks fast enough",
 	"disk":      "the disk was nearly full, or a write failed",
-	"damaged":   "a history file is damaged",
+	"damaged":   "a history file is unreadable",
 	"disabled":  "history was turned off",
 	"crash":     "the node crashed before it saved the records",
 	"restore":   "the cluster was restored from a backup, which has no history",
