@@ -12,6 +12,9 @@ import (
 // adoptOrphans does nothing: init adopts orphans.
 func adoptOrphans() error { return nil }
 
+// dieWithParent does nothing: only Linux supports it.
+func dieWithParent(*syscall.SysProcAttr) {}
+
 // reapTarget returns the first argument of wait4. It selects only the tests, because listParents waits for ps.
 func reapTarget(tests int) int { return tests }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"runtime"
 	"syscall"
 )
 
@@ -62,11 +63,11 @@ func startTests() (pid int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	return syscall.ForkExec(path, os.Args, &syscall.ProcAttr{
-		Env:   append(os.Environ(), supervisedEnv+"=1"),
-		Files: []uintptr{0, 1, 2},
-		Sys:   &syscall.SysProcAttr{Setsid: true},
-	})
+	attr := &syscall.SysProcAttr{Setsid: true}
+	runtime.LockOSThread() // keeps the thread until this process exits
+	dieWithParent(attr)
+	env := append(os.Environ(), supervisedEnv+"=1")
+	return syscall.ForkExec(path, os.Args, &syscall.ProcAttr{Env: env, Files: []uintptr{0, 1, 2}, Sys: attr})
 }
 
 // reap collects adopted orphans until the tests exit, and then sends the exit code of the tests.
