@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,9 +15,7 @@ import (
 
 // The commands that semanode dev suggests work as printed, and dev removes its state on exit.
 func TestDevSuggestsWorkingCommands(t *testing.T) {
-	if runtime.GOOS == "linux" { // elsewhere, the syncs of other tests can make dev lose its leader
-		t.Parallel()
-	}
+	t.Parallel()
 	if lis, err := net.Listen("tcp", connect.DefaultEndpoint); err == nil {
 		defer lis.Close() // the default port is now in use, either here or by another process
 	}
