@@ -1,14 +1,12 @@
 package main
 
 import (
-	"bytes"
 	"net/http"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/semanode/sema/internal/network/loopback"
-	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestServeExitsAfterRenameOnlyIfRestartIsSafe(t *testing.T) {
@@ -44,17 +42,7 @@ func TestServeExitsAfterRenameOnlyIfRestartIsSafe(t *testing.T) {
 func TestDevDoesNotBootstrapAfterRename(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(dataDir(t), "dev")
-	running, endpoints := startDev(t, "--data-dir", dir, "--port", "0")
-	for i := range 3 { // dev waits only for a leader, so a node may still be writing node.json
-		testutil.Until(t, localID(i)+" has recorded its membership", func() bool {
-			record, err := os.ReadFile(filepath.Join(dir, localID(i), "node.json"))
-			must(t, err)
-			return bytes.Contains(record, []byte(`"bootstrapped": true`))
-		})
-	}
-	testutil.Until(t, "all nodes are healthy", func() bool {
-		return semanode(t, "status", "--fault-tolerant", "--endpoints", endpoints).code == exitOK
-	})
+	running, _ := startDev(t, "--data-dir", dir, "--port", "0")
 	must(t, os.Rename(dir, dir+".old"))
 	expectContains(t, running.result().mustFail(t, 1), "node.json no longer exists")
 	restarted := semanode(t, "dev", "--data-dir", dir, "--port", "0")

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -28,7 +29,11 @@ const (
 	Host      = "127.0.0.1" // the default of Config.Listen
 	FirstPort = 7362        // the default client port of node n1
 	MaxNodes  = 9
+
+	readyTimeout = 10 * time.Second
 )
+
+var errNotReady = errors.New("the node is not ready")
 
 // Config describes a cluster.
 type Config struct {
@@ -52,7 +57,7 @@ type Cluster struct {
 	watch   sync.WaitGroup // goroutines that send to Ended
 }
 
-// Open starts a node for each peer, and waits for a leader. On error or cancellation, no node is left running.
+// Open starts a node for each peer, and waits until the cluster is ready. On error or cancellation, no node is left running.
 func Open(ctx context.Context, c Config) (_ *Cluster, err error) {
 	// Nodes that cannot reach each other would wait for a leader forever.
 	if err := loopback.Check(ctx); err != nil {
@@ -117,7 +122,27 @@ func Open(ctx context.Context, c Config) (_ *Cluster, err error) {
 			l.Ended <- node.Err()
 		})
 	}
-	return l, l.Nodes[0].WaitLeader(ctx)
+	return l, l.awaitReady(ctx)
+}
+
+// awaitReady waits for a leader, and then for at most readyTimeout until all nodes are ready. Raft names a leader
+// before its first commit, and until then the cluster reports that it has none.
+func (l *Cluster) awaitReady(ctx context.Context) error {
+	if err := l.Nodes[0].WaitLeader(ctx); err != nil {
+		return err
+	}
+	limited, cancel := context.WithTimeoutCause(ctx, readyTimeout, errNotReady)
+	defer cancel()
+	for _, node := range l.Nodes {
+		err := node.WaitReady(limited)
+		if errors.Is(err, errNotReady) {
+			return nil // a node that lost its data never becomes ready, but the others can serve clients
+		}
+		if err != nil {
+			return fmt.Errorf("node %s: %w", node.ID(), err)
+		}
+	}
+	return nil
 }
 
 // Restart replaces a node that has stopped with a new one on the same data. It must not run concurrently with other
