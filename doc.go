@@ -2,13 +2,14 @@
 // counting semaphores and read-write locks, replicated with Raft across three or more nodes.
 //
 // This package contains the [Service] interface, its result types ([Info] and [Status]), its
-// errors, and [Isolate], which runs a function while holding a lock. It depends on no other module,
-// so a library that only accepts a Service needs no other dependency. Two packages implement
-// Service:
+// errors, and [Isolate], which runs a function while holding a lock. It imports only the standard
+// library and, on macOS, golang.org/x/sys, so a library that only accepts a Service does not depend
+// on gRPC or Raft. Two packages provide a Service:
 //
 //   - Package client connects to a cluster over the network.
-//   - Package cluster embeds a node in your process. The node is itself a Service, and also
-//     provides a client that does not use the network.
+//   - Package cluster embeds a node in your process. Use the client that Node.Client returns,
+//     which works on any node. The node also implements Service itself, but those methods fail
+//     unless it is the leader.
 //
 // Both can wait in a queue for a lock (see [Waiter]). Most programs should use
 // [client.Client.Lock], which renews the lock in the background.
