@@ -3,12 +3,14 @@ package client
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/host/errno"
 	"github.com/semanode/sema/internal/rpcclient/nodeconn"
 	"github.com/semanode/sema/internal/text/secret"
@@ -91,7 +93,7 @@ func (e *queuedError) Unwrap() error { return e.error }
 // connectionHints maps gRPC's error texts for common mistakes to advice. The mistakes include a wrong
 // address, TLS on only one side, and a rejected certificate.
 var connectionHints = []struct{ substring, advice string }{
-	{"connect: connection refused", `nothing is listening at this address: start the node, or set --endpoints; "semanode dev" starts a local test cluster`},
+	{refused, `nothing is listening at this address: start the node, or set --endpoints; "semanode dev" starts a local test cluster`},
 	{"dial tcp: lookup ", "the host name does not resolve: check --endpoints and DNS"},
 	{abandoned, silentAddress},
 	{"first record does not look like a TLS handshake", "the node does not use TLS: remove --tls-ca, or start the node with --tls-cert"},
@@ -113,6 +115,9 @@ var connectionHints = []struct{ substring, advice string }{
 // varies with what it was doing at that moment.
 const hungUp = "the node closed the connection: if it requires TLS, set --tls-ca; " +
 	"if it requires a client certificate, set --tls-cert and --tls-key; also check that this is not its Raft port"
+
+// refused is the error text for an address at which nothing listens.
+const refused = "connect: connection refused"
 
 // abandoned is the error text for a connection that the client has closed, because nothing arrived on it.
 const abandoned = "use of closed network connection"
@@ -145,8 +150,12 @@ func describeEndpoints(endpoints []EndpointError) string {
 	if len(endpoints) == 0 {
 		return "no node was tried"
 	}
+	clusterExists := slices.ContainsFunc(endpoints, func(e EndpointError) bool { return apierror.Documented(e.Err) })
 	texts := make([]string, len(endpoints))
 	for i, e := range endpoints {
+		if clusterExists && strings.Contains(e.reason(), refused) { // the advice to start a cluster would mislead
+			e.Err = errors.New("connection refused")
+		}
 		texts[i] = e.Error()
 	}
 	text := "tried " + strings.Join(texts, ", ")
