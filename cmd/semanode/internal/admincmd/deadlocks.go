@@ -2,7 +2,6 @@ package admincmd
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -31,11 +30,18 @@ PREFIX and that you may read. It exits with 0 even if it finds a deadlock.` + ou
 	r := connect.AddFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
-			report, err := findDeadlocks(ctx, c, strings.Join(args, ""))
+			prefix := strings.Join(args, "")
+			report, err := findDeadlocks(ctx, c, prefix)
 			if err != nil {
 				return err
 			}
-			return r.Printer().Result(report, "%s", report.text(r.Printer()))
+			p := r.Printer()
+			if len(report.Deadlocks) == 0 {
+				defer output.HintWildcard(cmd.ErrOrStderr(), prefix)
+			} else if output.IsTerminal(p.W) && !p.JSON {
+				return report.printTable(p, time.Now())
+			}
+			return p.Result(report, "%s", report.text(p))
 		})
 	}
 	return cmd
@@ -86,29 +92,4 @@ func findDeadlocks(ctx context.Context, c *client.Client, prefix string) (deadlo
 		report.Deadlocks = append(report.Deadlocks, out)
 	}
 	return report, nil
-}
-
-func (r deadlockReport) text(p output.Printer) string {
-	if r.Deadlocks == nil {
-		return "deadlocks: unknown: " + r.Unknown + "\n"
-	}
-	if len(r.Deadlocks) == 0 {
-		return "deadlocks: none suspected among the locks that you may read (detection takes up to 5s)\n"
-	}
-	var b strings.Builder
-	for _, d := range r.Deadlocks {
-		fmt.Fprintf(&b, "deadlock: suspected since %s\n", p.Time(d.Since))
-		for _, w := range d.Waiters {
-			fmt.Fprintf(&b, "  %s waits for %q\n", output.Quote(w.Owner), w.WaitingFor)
-			for _, name := range w.Holds {
-				fmt.Fprintf(&b, "    and holds %q", name)
-				if since, ok := w.HeldSince[name]; ok {
-					b.WriteString(", held since " + p.Time(since))
-				}
-				b.WriteString("\n")
-			}
-		}
-	}
-	return b.String() + "fix: stop one job in each deadlock, or run \"semanode revoke NAME\" for its lock.\n" +
-		"To prevent this, acquire the names together in one multi-lock (--also).\n"
 }

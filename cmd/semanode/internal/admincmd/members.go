@@ -25,13 +25,15 @@ func NewMembers() *cobra.Command {
 reachable, its version, the highest feature level that it SUPPORTS, and the
 cluster's LEVEL. A node that has just joined becomes a voter once it has caught
 up. Members queries all endpoints, and prints the same warnings as status.
-In a pipe, the last three columns need --wide.` + output.DocsLink + "docs/operating/operations.md",
+
+A terminal shows the columns that fit, and --wide shows all of them. In a pipe,
+the last three columns need --wide.` + output.DocsLink + "docs/operating/operations.md",
 		Example: `  semanode members
   semanode members -o json | jq -r '.members[] | select(.voter | not).id'`,
 		Args: cobra.NoArgs,
 	}
 	r := connect.AddFlags(cmd)
-	wide := output.AddWide(cmd)
+	layout := output.AddWide(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
 			st, err := c.Status(ctx)
@@ -39,7 +41,7 @@ In a pipe, the last three columns need --wide.` + output.DocsLink + "docs/operat
 				return err
 			}
 			defer printWarnings(cmd, r.Printer(), st)
-			return printMembers(r.Printer(), st, wide())
+			return printMembers(r.Printer(), st, layout())
 		})
 	}
 	return cmd
@@ -130,7 +132,7 @@ type membersJSON struct {
 	Warnings     []string     `json:"warnings,omitempty"`
 }
 
-func printMembers(p output.Printer, st transport.ClusterStatus, wide bool) error {
+func printMembers(p output.Printer, st transport.ClusterStatus, layout output.Layout) error {
 	out := membersJSON{ClusterID: st.ClusterID, FeatureLevel: st.FeatureLevel(), Warnings: st.Warnings()}
 	for _, n := range st.Nodes {
 		out.Members = append(out.Members, memberJSON{n.ID, n.RaftAddr, n.GRPCAddr, n.Voter, n.Leader, n.State, n.Err, n.Version, n.MaxLevel})
@@ -138,21 +140,42 @@ func printMembers(p output.Printer, st transport.ClusterStatus, wide bool) error
 	if p.JSON {
 		return p.Encode(out)
 	}
+	if layout == output.Brief {
+		return printBriefMembers(p, st)
+	}
 	t := p.Table()
 	row := func(cells ...string) {
-		if !wide {
+		if layout == output.Piped {
 			cells = cells[:len(cells)-3]
 		}
 		t.Row(cells...)
 	}
 	row("ID", "RAFT", "GRPC", "VOTE", "STATE", "ERROR", "VERSION", "SUPPORTS", "LEVEL")
 	for _, m := range out.Members {
-		vote := "no"
-		if m.Voter {
-			vote = "yes"
-		}
-		row(m.ID, m.RaftAddr, m.GRPCAddr, vote, m.State, shortCause(m.Error),
+		row(m.ID, m.RaftAddr, m.GRPCAddr, yesOrNo(m.Voter), m.State, shortCause(m.Error),
 			cmp.Or(m.Version, "unknown"), levelText(m.MaxLevel), levelText(out.FeatureLevel))
 	}
 	return t.Flush()
+}
+
+// printBriefMembers prints the members for a terminal.
+func printBriefMembers(p output.Printer, st transport.ClusterStatus) error {
+	t := p.Table()
+	t.Row("ID", "RAFT", "GRPC", "VOTE", "STATE", "VERSION", "SUPPORTS", "LEVEL")
+	for _, n := range st.Nodes {
+		version, supports := briefVersion(n)
+		t.Row(n.ID, n.RaftAddr, n.GRPCAddr, yesOrNo(n.Voter), n.State, version, supports, levelText(st.FeatureLevel()))
+	}
+	fit := output.Fit{Shorten: "RAFT", Optional: []string{"GRPC", "VERSION", "SUPPORTS", "LEVEL"}}
+	if err := t.FlushFitted(fit); err != nil {
+		return err
+	}
+	return printNodeErrors(p, st.Nodes)
+}
+
+func yesOrNo(yes bool) string {
+	if yes {
+		return "yes"
+	}
+	return "no"
 }

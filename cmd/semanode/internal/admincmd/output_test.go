@@ -34,7 +34,9 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 	}{
 		{
 			"access control differs between nodes",
-			func(p output.Printer) error { return printStatus(p, mixed, deadlockReport{Unknown: "why"}, nil, true) },
+			func(p output.Printer) error {
+				return printStatus(p, mixed, deadlockReport{Unknown: "why"}, nil, output.Wide)
+			},
 			"cluster c1\n\n" +
 				"ID  STATE        TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ACCESS            ERROR  VERSION  SUPPORTS\n" +
 				"n1  follower     0     0          0        -     -     -       -        -     0123456789abcdef  -      unknown  unknown\n" +
@@ -62,7 +64,7 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 		{
 			"no leader",
 			func(p output.Printer) error {
-				return printStatus(p, noLeader, deadlockReport{Unknown: "why"}, nil, true)
+				return printStatus(p, noLeader, deadlockReport{Unknown: "why"}, nil, output.Wide)
 			},
 			"cluster c1\n\n" +
 				"ID  STATE        TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ERROR               VERSION  SUPPORTS\n" +
@@ -76,7 +78,7 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 		{
 			"bootstrapping",
 			func(p output.Printer) error {
-				return printStatus(p, transport.ClusterStatus{}, deadlockReport{Unknown: "why"}, nil, true)
+				return printStatus(p, transport.ClusterStatus{}, deadlockReport{Unknown: "why"}, nil, output.Wide)
 			},
 			"cluster -\n\n" +
 				"ID  STATE  TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ERROR  VERSION  SUPPORTS\n" +
@@ -86,7 +88,7 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 		{
 			"two leaders, one of them deposed",
 			func(p output.Printer) error {
-				return printStatus(p, twoLeaders, deadlockReport{Unknown: "why"}, nil, true)
+				return printStatus(p, twoLeaders, deadlockReport{Unknown: "why"}, nil, output.Wide)
 			},
 			"cluster c1\n\n" +
 				"ID  STATE   TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ERROR  VERSION  SUPPORTS\n" +
@@ -118,7 +120,7 @@ func TestStatusReturnsWriteError(t *testing.T) {
 	r, w := io.Pipe()
 	r.Close()
 	for _, json := range []bool{false, true} {
-		if err := printStatus((output.Printer{W: w, JSON: json}), transport.ClusterStatus{}, deadlockReport{Unknown: "why"}, nil, true); !errors.Is(err, io.ErrClosedPipe) {
+		if err := printStatus((output.Printer{W: w, JSON: json}), transport.ClusterStatus{}, deadlockReport{Unknown: "why"}, nil, output.Wide); !errors.Is(err, io.ErrClosedPipe) {
 			t.Errorf("JSON %v: got %v, want %v", json, err, io.ErrClosedPipe)
 		}
 	}

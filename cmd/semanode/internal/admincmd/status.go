@@ -26,7 +26,7 @@ func NewStatus() *cobra.Command {
 		Long: `Status queries all endpoints, and prints each node's Raft state, the cluster's
 feature level and any suspected deadlocks. Warnings name the nodes that disagree
 with the others or hold up an upgrade. It exits with 1 if it finds no leader, or
-if the endpoints belong to different clusters.
+if the endpoints belong to different clusters. --wide shows all columns.
 
   MEMORY   share of the node's memory for locks that is in use; the node with
            the least memory limits the whole cluster
@@ -58,7 +58,7 @@ to --rpc-timeout until any one voter could restart and leave a healthy majority.
 	cmd.Flags().StringVar(&s.dataDir, "data-dir", "", "query the local node that uses this data `DIR`")
 	cmd.Flags().BoolVar(&s.ready, "ready", false, "exit with 1 unless that node is ready for requests")
 	cmd.Flags().BoolVar(&s.faultTolerant, "fault-tolerant", false, "exit with 1 unless the cluster can lose one more voter")
-	s.wide = output.AddWide(cmd)
+	s.layout = output.AddWide(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return s.run(cmd) }
 	return cmd
 }
@@ -68,7 +68,7 @@ type statusCmd struct {
 	dataDir       string
 	ready         bool
 	faultTolerant bool
-	wide          func() bool
+	layout        func() output.Layout
 }
 
 func (s *statusCmd) run(cmd *cobra.Command) error {
@@ -140,10 +140,10 @@ func (s *statusCmd) queryLocal(cmd *cobra.Command) error {
 
 // show prints st, and returns an error unless it describes one cluster with a leader.
 func (s *statusCmd) show(cmd *cobra.Command, st transport.ClusterStatus, deadlocks deadlockReport) error {
-	if err := printStatus(s.Printer(), st, deadlocks, nil, s.wide()); err != nil {
+	if err := printStatus(s.Printer(), st, deadlocks, nil, s.layout()); err != nil {
 		return err
 	}
-	if !s.wide() && !s.Printer().JSON && len(deadlocks.Deadlocks) > 0 {
+	if s.layout() == output.Piped && !s.Printer().JSON && len(deadlocks.Deadlocks) > 0 {
 		fmt.Fprint(cmd.ErrOrStderr(), deadlocks.text(s.Printer()))
 	}
 	printWarnings(cmd, s.Printer(), st)

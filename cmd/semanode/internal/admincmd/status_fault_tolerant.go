@@ -70,7 +70,7 @@ func (s *statusCmd) checkTolerance(cmd *cobra.Command, query func(context.Contex
 		tolerance.Reason = output.OneLine(result.Problem)
 	}
 	p := s.Printer()
-	if err := printStatus(p, result.Status, deadlocksUnchecked, tolerance, s.wide()); err != nil {
+	if err := printStatus(p, result.Status, deadlocksUnchecked, tolerance, s.layout()); err != nil {
 		return err
 	}
 	printWarnings(cmd, p, result.Status)

@@ -13,7 +13,9 @@ import (
 )
 
 // printStatus prints st. tolerance is nil without --fault-tolerant.
-func printStatus(p output.Printer, st transport.ClusterStatus, deadlocks deadlockReport, tolerance *toleranceJSON, wide bool) error {
+func printStatus(p output.Printer, st transport.ClusterStatus, deadlocks deadlockReport, tolerance *toleranceJSON,
+	layout output.Layout) error {
+
 	differ := len(st.AccessWarnings()) > 0 // access control is shown only if it differs between nodes
 	if p.JSON {
 		if !differ {
@@ -31,6 +33,13 @@ func printStatus(p output.Printer, st transport.ClusterStatus, deadlocks deadloc
 	if err := p.Printf("cluster %s\n\n", cmp.Or(st.ClusterID, "-")); err != nil {
 		return err
 	}
+	if layout == output.Brief {
+		if err := printBriefNodes(p, st.Nodes, differ); err != nil {
+			return err
+		}
+		return p.Printf("\nfeature level: %s\n%s", levelText(st.FeatureLevel()), deadlocks.summary(p))
+	}
+	wide := layout == output.Wide
 	t := p.Table()
 	row := func(access string, last []string, cells ...string) {
 		if differ {
@@ -52,6 +61,57 @@ func printStatus(p output.Printer, st transport.ClusterStatus, deadlocks deadloc
 		return err
 	}
 	return p.Printf("\nfeature level: %s\n%s", levelText(st.FeatureLevel()), deadlocks.text(p))
+}
+
+// printBriefNodes prints the nodes' states for a terminal.
+func printBriefNodes(p output.Printer, nodes []transport.NodeStatus, showAccess bool) error {
+	t := p.Table()
+	row := func(access string, cells ...string) {
+		if showAccess {
+			cells = append(cells, access)
+		}
+		t.Row(cells...)
+	}
+	row("ACCESS", "ID", "STATE", "TERM", "COMMITTED", "APPLIED", "GRPC", "RAFT", "MEMORY", "WAITING", "DISK", "VERSION", "SUPPORTS")
+	for _, n := range nodes {
+		var term, committed, applied string
+		if n.Err == "" {
+			term = strconv.FormatUint(n.Term, 10)
+			committed = strconv.FormatUint(n.CommitIndex, 10)
+			applied = strconv.FormatUint(n.AppliedIndex, 10)
+		}
+		version, supports := briefVersion(n)
+		row(n.Access, n.ID, n.State, term, committed, applied, n.GRPCAddr, n.RaftAddr,
+			percent(n.Room.State, n.Room.StateMost), percent(n.Room.Waits, n.Room.WaitsMost), freeDisk(n.Room), version, supports)
+	}
+	fit := output.Fit{Optional: []string{"GRPC", "VERSION", "APPLIED", "SUPPORTS", "RAFT"}}
+	if err := t.FlushFitted(fit); err != nil {
+		return err
+	}
+	return printNodeErrors(p, nodes)
+}
+
+// briefVersion returns a node's version and its highest feature level. Both are empty if the node is unreachable.
+func briefVersion(n transport.NodeStatus) (version, level string) {
+	if n.Err != "" {
+		return "", ""
+	}
+	return cmp.Or(n.Version, "unknown"), levelText(n.MaxLevel)
+}
+
+// printNodeErrors prints why nodes are unreachable. On a terminal, these lines replace the column ERROR.
+func printNodeErrors(p output.Printer, nodes []transport.NodeStatus) error {
+	var lines []string
+	for _, n := range nodes {
+		if n.Err != "" {
+			cause := strings.Join(strings.Fields(shortCause(n.Err)), " ")
+			lines = append(lines, p.Wrap(output.Quote(n.ID)+": "+cause))
+		}
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return p.Printf("\n%s\n", strings.Join(lines, "\n"))
 }
 
 func levelText(level int) string {

@@ -3,7 +3,6 @@ package admincmd
 import (
 	"strings"
 	"testing"
-	"unicode/utf8"
 
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/transport"
@@ -22,43 +21,38 @@ func TestShortCauseReturnsLastPartOfError(t *testing.T) {
 	}
 }
 
-// Tables stay aligned for clusters with problems.
-func TestStatusColumnsStayAligned(t *testing.T) {
+func TestStatusAndMembersFitTerminal(t *testing.T) {
 	t.Parallel()
-	st := transport.ClusterStatus{Nodes: []transport.NodeStatus{
-		{ID: "n1", RaftAddr: "10.0.0.1:7373", GRPCAddr: "10.0.0.1:7362", State: "candidate", Term: 7},
-		{ID: "n2", RaftAddr: "10.0.0.2:7373", GRPCAddr: "10.0.0.2:7362", State: "unreachable",
-			Err: "connection error: desc = \"transport: Error while dialing: dial tcp 10.0.0.2:7362:\n\tconnect: connection refused\""},
-		{ID: "n3", State: "unreachable", Err: "context deadline exceeded"},
-	}}
-	for _, width := range []int{0, 60, 80, 200} {
-		for name, fill := range map[string]func(p output.Printer) error{
-			"status":  func(p output.Printer) error { return printStatus(p, st, deadlockReport{}, nil, false) },
-			"members": func(p output.Printer) error { return printMembers(p, st, false) },
-		} {
-			var b strings.Builder
-			must(t, fill(output.Printer{W: &b, Width: width}))
-			if strings.Contains(b.String(), "\t") || !strings.Contains(b.String(), "connection refused\n") {
-				t.Errorf("%s\n%s", name, b.String())
-			}
-			for part := range strings.SplitSeq(strings.TrimSpace(b.String()), "\n\n") {
-				lines := strings.Split(part, "\n")
-				if len(lines) == 1 { // the heading above the table
-					continue
-				}
-				if len(lines) != 4 {
-					t.Errorf("%s with %d columns has %d lines:\n%s", name, width, len(lines), part)
-				}
-				last := strings.LastIndex(lines[0], "  ") // start of the last column
-				for _, line := range lines {
-					if width > 0 && utf8.RuneCountInString(line) > width {
-						t.Errorf("%s with %d columns: a line of %d: %s", name, width, utf8.RuneCountInString(line), line)
-					}
-					if before := string([]rune(line)[:last+2]); !strings.HasSuffix(before, "  ") {
-						t.Errorf("%s with %d columns: the last column is misaligned in %q", name, width, line)
-					}
-				}
-			}
-		}
+	node := func(id, state string) transport.NodeStatus {
+		host := id + ".sema.payments.svc.cluster.local"
+		return transport.NodeStatus{ID: id, State: state, Voter: true, RaftAddr: host + ":7373", GRPCAddr: host + ":7362",
+			Term: 7, CommitIndex: 1234567890, AppliedIndex: 1234567890, Version: "v1.2.0", Level: 6, MaxLevel: 6,
+			Room: transport.Room{State: 1, StateMost: 4, WaitsMost: 1, DiskFree: 5e10, DiskNeeded: 1}}
+	}
+	dead := transport.NodeStatus{ID: "sema-1", State: "unreachable", Voter: true, RaftAddr: node("sema-1", "").RaftAddr,
+		Err: "connection error: desc = \"transport: Error while dialing: dial tcp 10.0.0.2:7362: connection\n\trefused\""}
+	st := transport.ClusterStatus{ClusterID: "c1", Nodes: []transport.NodeStatus{node("sema-0", "candidate"), dead}}
+	var b strings.Builder
+	p := output.Printer{W: &b, Width: 80}
+	must(t, printStatus(p, st, deadlockReport{Deadlocks: make([]deadlockJSON, 2)}, nil, output.Brief))
+	must(t, printMembers(p, st, output.Brief))
+	const want = `cluster c1
+
+ID      STATE        TERM  COMMITTED   MEMORY  WAITING  DISK    VERSION
+sema-0  candidate    7     1234567890  25%     0%       50.0GB  v1.2.0
+sema-1  unreachable  -     -           -       -        -       -
+
+sema-1: connection refused
+
+feature level: 6
+deadlocks: 2 suspected; run "semanode deadlocks" for details
+ID      RAFT                                         VOTE  STATE        VERSION
+sema-0  sema-0.sema.payments.svc.cluster.local:7373  yes   candidate    v1.2.0
+sema-1  sema-1.sema.payments.svc.cluster.local:7373  yes   unreachable  -
+
+sema-1: connection refused
+`
+	if b.String() != want {
+		t.Errorf("got\n%swant\n%s", b.String(), want)
 	}
 }

@@ -59,6 +59,7 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	if parsed {
 		err = nameVariables(cmd, err)
 		err = connect.SuggestCredentials(cmd, err)
+		err = connect.ExplainNoLeader(cmd, err)
 	}
 	if exit.Code(err) == exit.Failure && ctx.Err() != nil && !errors.Is(err, exit.ErrInterrupted) {
 		err = fmt.Errorf("%w: %w", context.Cause(ctx), err)

@@ -25,6 +25,9 @@ const help = `History lists past and present locks, newest first: who held each 
 it waited, when it was granted and how it ended. With PREFIX, it lists only the
 locks that have a name with that prefix. With --top, it ranks names instead.
 
+A terminal shows the columns that fit, with short local times. --wide and a pipe
+show all columns, with full owners and times.
+
 A TIME is 02:14 (the most recent one), "yesterday 02:14", "2026-12-24 02:14",
 RFC 3339, Unix seconds, or an age such as "2h ago" or 2d. It is local time
 unless it ends with a zone such as UTC, +01:00 or Europe/Berlin. A time without
@@ -81,18 +84,20 @@ func New() *cobra.Command {
 	o := addFlags(cmd)
 	cmd.Args = cobra.MatchAll(func(cmd *cobra.Command, args []string) error { return o.checkQuotes(cmd, args, time.Now()) },
 		cobra.MaximumNArgs(1))
+	layout := output.AddWide(cmd)
 	conn := connect.AddFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		q, err := o.query(cmd, args, time.Now())
 		if err != nil {
 			return err
 		}
+		q.brief = layout() == output.Brief
 		c, err := conn.Open()
 		if err != nil {
 			return err
 		}
 		defer c.Close()
-		r := reader{source: c, leaderWait: conn.Timeout / 2,
+		r := reader{source: c, leaderWait: conn.Timeout / 2, stderr: cmd.ErrOrStderr(),
 			request: func(f func(context.Context) error) error { return conn.Request(cmd, f) }}
 		return r.run(q, conn.Printer())
 	}
@@ -146,14 +151,15 @@ func (o *options) checkQuotes(cmd *cobra.Command, args []string, now time.Time) 
 // A query is what the user requested. Its Limit applies to all pages together, and 0 is no limit.
 type query struct {
 	sema.HistoryQuery
-	by    string         // the total by which to rank, or "" to list locks
-	zone  *time.Location // for the output
-	notes []string       // on how the times were interpreted
+	by    string    // the total by which to rank, or "" to list locks
+	now   time.Time // in the zone of the output
+	brief bool      // print the layout for a terminal
+	notes []string  // on how the times were interpreted
 }
 
 // query validates the flags and arguments. It returns all errors, joined.
 func (o *options) query(cmd *cobra.Command, args []string, now time.Time) (query, error) {
-	q := query{HistoryQuery: o.filter, zone: now.Location()}
+	q := query{HistoryQuery: o.filter, now: now}
 	given := cmd.Flags().Changed
 	if len(args) == 1 {
 		q.Prefix = args[0]

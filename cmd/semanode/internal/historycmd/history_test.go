@@ -21,7 +21,9 @@ type fakeSource struct {
 	ranking   sema.Ranking
 	noLeader  bool
 	laterNode string // if set, it serves all pages but the first
+	width     int    // of the terminal, or 0 for a pipe
 
+	stderr  strings.Builder
 	queries []sema.HistoryQuery
 	by      sema.RankBy
 }
@@ -67,13 +69,14 @@ func (s *fakeSource) run(t *testing.T, args ...string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	q.brief = s.width > 0
 	var out strings.Builder
-	r := reader{source: s, leaderWait: time.Second, request: func(f func(context.Context) error) error {
+	r := reader{source: s, stderr: &s.stderr, leaderWait: time.Second, request: func(f func(context.Context) error) error {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		return f(ctx)
 	}}
-	err = r.run(q, output.Printer{W: &out, JSON: *json})
+	err = r.run(q, output.Printer{W: &out, JSON: *json, Width: s.width})
 	return out.String(), err
 }
 

@@ -43,6 +43,7 @@ func (r report) toJSON(more bool) reportJSON {
 // A document collects the paragraphs and tables of the text output.
 type document struct {
 	p     output.Printer
+	brief bool // fit the tables to the terminal
 	begun bool
 	err   error
 }
@@ -59,13 +60,17 @@ func (d *document) paragraph(lines ...string) {
 	if len(lines) == 0 {
 		return
 	}
+	var text strings.Builder
+	for line := range strings.SplitSeq(strings.Join(lines, "\n"), "\n") {
+		text.WriteString(d.p.Wrap(line) + "\n")
+	}
 	if d.separate(); d.err == nil {
-		d.err = d.p.Printf("%s\n", strings.Join(lines, "\n"))
+		d.err = d.p.Printf("%s", text.String())
 	}
 }
 
 // table prints a header and rows, if there are any rows. It omits the columns in which all cells are empty.
-func (d *document) table(header string, rows [][]string) {
+func (d *document) table(header string, rows [][]string, fit output.Fit) {
 	if len(rows) == 0 {
 		return
 	}
@@ -81,7 +86,12 @@ func (d *document) table(header string, rows [][]string) {
 	for _, row := range rows {
 		t.Row(row...)
 	}
-	if d.separate(); d.err == nil {
+	if d.separate(); d.err != nil {
+		return
+	}
+	if d.brief {
+		d.err = t.FlushFitted(fit)
+	} else {
 		d.err = t.Flush()
 	}
 }
@@ -95,13 +105,19 @@ func (r report) printHistory(p output.Printer, h sema.History) error {
 			reportJSON
 		}{httpapi.HistoryToJSON(h), r.toJSON(more)})
 	}
-	d := document{p: p}
+	d := document{p: p, brief: r.brief}
+	timeLayout := fullLayout
+	if r.brief {
+		timeLayout = shortLayout(h, r.now)
+	}
 	d.paragraph(r.heading("Locks")...)
-	d.table("NAME TOKEN OWNER IDENTITY MODE WAITED GRANTED DURATION END BLOCKED-UNTIL", r.recordRows(h.Records))
+	d.table("NAME TOKEN OWNER IDENTITY MODE WAITED GRANTED DURATION END BLOCKED-UNTIL", r.recordRows(h.Records, timeLayout),
+		output.Fit{Shorten: "OWNER", Optional: []string{"TOKEN", "WAITED", "MODE", "IDENTITY"}})
 	d.paragraph(explainBlocking(h.Records)...)
 	if len(h.Summaries) > 0 {
 		d.paragraph("These locks were too frequent to record one by one. Some of them may match:")
-		d.table("NAME LOCKS EXPIRED WAITED HELD FROM TO TOKENS OWNERS", r.summaryRows(h.Summaries))
+		d.table("NAME LOCKS EXPIRED WAITED HELD FROM TO TOKENS OWNERS", r.summaryRows(h.Summaries, timeLayout),
+			output.Fit{Shorten: "OWNERS", Optional: []string{"HELD", "WAITED", "TOKENS"}})
 	}
 	switch {
 	case more:
@@ -122,7 +138,7 @@ func (r report) printRanking(p output.Printer, ranking sema.Ranking) error {
 			reportJSON
 		}{httpapi.RankingToJSON(ranking), extra})
 	}
-	d := document{p: p}
+	d := document{p: p, brief: r.brief}
 	total := map[string]string{"waited": "total wait time", "held": "total hold time", "expired": "expiries"}[r.by]
 	d.paragraph(r.heading("Names by " + total + ", for locks")...)
 	var rows [][]string
@@ -138,7 +154,7 @@ func (r report) printRanking(p output.Printer, ranking sema.Ranking) error {
 	if unserved {
 		header += " FAILED-WAITS WAITING"
 	}
-	d.table(header, rows)
+	d.table(header, rows, output.Fit{})
 	switch {
 	case ranking.Approximate:
 		d.paragraph("Not every lock could be counted, so the totals are lower bounds and names may be missing.")
@@ -196,15 +212,20 @@ func (q query) describePeriod() string {
 	return "between " + since + " and " + until + q.offset(q.Until)
 }
 
-// formatTime formats t in a form that the time flags accept.
-func (q query) formatTime(t time.Time) string { return t.In(q.zone).Format("2006-01-02 15:04:05 MST") }
+// fullLayout is a form of a time that the time flags accept.
+const fullLayout = "2006-01-02 15:04:05 MST"
+
+func (q query) formatTime(t time.Time) string { return q.local(t).Format(fullLayout) }
+
+// local returns t in the zone of the output.
+func (q query) local(t time.Time) time.Time { return t.In(q.now.Location()) }
 
 // offset explains the abbreviation of the zone at t, unless that is UTC.
 func (q query) offset(t time.Time) string {
-	if name, _ := t.In(q.zone).Zone(); name == "UTC" {
+	if name, _ := q.local(t).Zone(); name == "UTC" {
 		return ""
 	}
-	return t.In(q.zone).Format(" (UTC-07:00)")
+	return q.local(t).Format(" (UTC-07:00)")
 }
 
 func (r report) noMatch() string {
@@ -268,7 +289,7 @@ func (r report) printCoverage(d *document, summarized bool) {
 	}
 }
 
-func (r report) recordRows(records []sema.HistoryRecord) (rows [][]string) {
+func (r report) recordRows(records []sema.HistoryRecord, timeLayout string) (rows [][]string) {
 	showModes := slices.ContainsFunc(records, func(record sema.HistoryRecord) bool {
 		return slices.ContainsFunc(record.Parts, func(p sema.Part) bool { return !p.Terms().Exclusive() })
 	})
@@ -283,7 +304,7 @@ func (r report) recordRows(records []sema.HistoryRecord) (rows [][]string) {
 		end := record.End.String()
 		blocked := ""
 		if !record.BlockedUntil.IsZero() {
-			blocked = r.formatTime(record.BlockedUntil)
+			blocked = r.local(record.BlockedUntil).Format(timeLayout)
 		}
 		if record.WaitUnknown {
 			waited = "unknown"
@@ -295,18 +316,18 @@ func (r report) recordRows(records []sema.HistoryRecord) (rows [][]string) {
 			end = "maximum reached"
 		}
 		rows = append(rows, []string{strings.Join(names, " + "), fmt.Sprint(record.Token), record.Owner, record.Identity,
-			strings.Join(modes, " + "), waited, r.formatTime(record.GrantedAt), formatDuration(record.Duration), end, blocked})
+			strings.Join(modes, " + "), waited, r.local(record.GrantedAt).Format(timeLayout), formatDuration(record.Duration), end, blocked})
 	}
 	return rows
 }
 
-func (r report) summaryRows(summaries []sema.HistorySummary) (rows [][]string) {
+func (r report) summaryRows(summaries []sema.HistorySummary, timeLayout string) (rows [][]string) {
 	for _, s := range summaries {
 		owners := s.Owners
 		if s.MoreOwners {
 			owners = append(slices.Clip(owners), "…")
 		}
-		rows = append(rows, append(usageCells(s.Usage), r.formatTime(s.From), r.formatTime(s.To),
+		rows = append(rows, append(usageCells(s.Usage), r.local(s.From).Format(timeLayout), r.local(s.To).Format(timeLayout),
 			fmt.Sprintf("%d-%d", s.FirstToken, s.LastToken), strings.Join(owners, ", ")))
 	}
 	return rows

@@ -3,6 +3,7 @@ package historycmd
 import (
 	"context"
 	"errors"
+	"io"
 	"slices"
 	"time"
 
@@ -22,6 +23,7 @@ type reader struct {
 	source     source
 	request    func(func(context.Context) error) error // runs one request with its time limit
 	leaderWait time.Duration                           // how long to wait for the leader before reading any node
+	stderr     io.Writer
 
 	leaderless bool // the leader did not respond, so the result is stale
 	mixed      bool // the pages came from different nodes
@@ -34,6 +36,9 @@ func (r *reader) run(q query, p output.Printer) error {
 		if err != nil {
 			return err
 		}
+		if len(h.Records) == 0 && len(h.Summaries) == 0 {
+			defer output.HintWildcard(r.stderr, q.Prefix)
+		}
 		return report{q, r.leaderless, r.mixed, h.Coverage}.printHistory(p, h)
 	}
 	by, err := wire.ParseRankBy(q.by)
@@ -45,6 +50,9 @@ func (r *reader) run(q query, p output.Printer) error {
 	})
 	if err != nil {
 		return err
+	}
+	if len(ranking.Names) == 0 {
+		defer output.HintWildcard(r.stderr, q.Prefix)
 	}
 	return report{q, r.leaderless, false, ranking.Coverage}.printRanking(p, ranking)
 }

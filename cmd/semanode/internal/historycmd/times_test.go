@@ -28,7 +28,7 @@ func TestPrintedTimesCanBePasted(t *testing.T) {
 		for _, start := range []string{"2026-10-24T23:00:00Z", "2026-04-04T14:00:00Z"} { // the clocks go back soon after
 			for i := range 12 {
 				at := timeIn(t, zone, start).Add(time.Duration(i) * 17 * time.Minute)
-				text := query{zone: now.Location()}.formatTime(at)
+				text := query{now: now}.formatTime(at)
 				if p := period.Resolve(map[string]string{"at": text}, now, func(string, error) {}); !p.From.Equal(at) {
 					t.Errorf("%s: %q is read as %v", zone, text, p.From)
 				}

@@ -85,7 +85,10 @@ func getHolders(ctx context.Context, get func(context.Context, wire.GetRequest) 
 	return all, err
 }
 
-const holdersFlag = "holders"
+const (
+	holdersFlag = "holders"
+	lineFlag    = "line"
+)
 
 // addHoldersFlag adds --holders. If it is given, exclusive locks are described in the same detail as
 // others.
@@ -94,5 +97,5 @@ func addHoldersFlag(cmd *cobra.Command) *int {
 }
 
 func addLineFlag(cmd *cobra.Command) *int {
-	return cmd.Flags().Int("line", 10, "number of waiters to show, at most 1000")
+	return cmd.Flags().Int(lineFlag, 10, "number of waiters to show, at most 1000")
 }

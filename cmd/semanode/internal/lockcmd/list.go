@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -20,14 +21,21 @@ func NewList() *cobra.Command {
 		Use:        "list [PREFIX]",
 		Short:      "List the locks that are held",
 		SuggestFor: strings.Fields("ls ps locks semaphores holds all"),
-		Long: `List prints the locks that are held and their waiters, sorted by name. With
-PREFIX, it prints only the locks whose names start with PREFIX. If a lock has
-several holders, the oldest comes first. The column USED shows the permits in
-use. STATE shows reservations, the other names of a multi-lock, when renewals
-end, and locks that have expired but were not reclaimed yet. It also marks
-suspected deadlocks, except with --stale; "semanode deadlocks" explains them.
-HELD SINCE, shown on a terminal or with --wide, is when the holder was granted
-the lock. Renewals do not change it.
+		Long: `List prints the locks that are held, sorted by name. With PREFIX, it prints only
+the locks whose names start with PREFIX. A terminal shows one row for each lock:
+
+  OWNER    the oldest active holder, and the number of other holders
+  TOKEN    that holder's fencing token, if the terminal is wide enough
+  HELD     the time since the grant, by this machine's clock
+  WAITING  the number of waiters, and how long the first has waited
+  STATE    deadlock? (see "semanode deadlocks"; not checked with --stale),
+           reserved (by a waiting multi-lock), expired (but not yet reclaimed),
+           finished (kept for its minimum hold time), revoked, no TTL,
+           the permits in use, shared, or multi-lock
+
+With --wide, --line or --holders, and in a pipe, each holder and each waiter has
+its own row, with full owners and times. USED then shows the permits in use.
+HELD SINCE, which a pipe gets only with --wide, is the time of the grant.
 
 List reads one page at a time, so it may miss a lock that is acquired or
 released while it runs. --rpc-timeout applies to each page.` + output.DocsLink + "docs/clients/cli.md",
@@ -38,7 +46,7 @@ released while it runs. --rpc-timeout applies to each page.` + output.DocsLink +
 	}
 	var req wire.ListRequest
 	cmd.Flags().BoolVar(&req.Stale, "stale", false, "read one node's local state, which may be out of date")
-	wide := output.AddWide(cmd)
+	layout := output.AddWide(cmd)
 	line := addLineFlag(cmd)
 	holders := addHoldersFlag(cmd)
 	r := connect.AddFlags(cmd)
@@ -61,7 +69,15 @@ released while it runs. --rpc-timeout applies to each page.` + output.DocsLink +
 		if !req.Stale && len(all) > 0 { // only the leader detects deadlocks, and --stale must work without one
 			markDeadlocks(r, cmd, c, req.Prefix, all)
 		}
-		return printList(r.Printer(), all, wide())
+		if len(all) == 0 {
+			defer output.HintWildcard(cmd.ErrOrStderr(), req.Prefix)
+		}
+		p := r.Printer()
+		wantsDetails := p.JSON || cmd.Flags().Changed(lineFlag) || cmd.Flags().Changed(holdersFlag)
+		if layout() == output.Brief && !wantsDetails {
+			return printBriefList(p, all, time.Now())
+		}
+		return printList(p, all, layout() != output.Piped)
 	}
 	return cmd
 }

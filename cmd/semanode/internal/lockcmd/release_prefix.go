@@ -54,6 +54,9 @@ func (m *prefixRelease) run(cmd *cobra.Command, force bool) error {
 	if err = finish(err); err != nil {
 		return err
 	}
+	if holds.Count == 0 {
+		defer output.HintWildcard(cmd.ErrOrStderr(), m.prefix)
+	}
 	if m.dryRun || holds.Count == 0 {
 		return printPrefixRelease(m.conn.Printer(), holds, client.Ended{}, !m.dryRun)
 	}

@@ -2,6 +2,7 @@ package output
 
 import (
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/semanode/sema/internal/text/suggest"
@@ -23,6 +24,13 @@ func NearestName(word string, names []string) string {
 func normalize(name string) string {
 	name = strings.ToLower(strings.NewReplacer("-", "", "_", "", ".", "").Replace(name))
 	return strings.TrimPrefix(name, "semanode")
+}
+
+// HintWildcard explains on stderr why a prefix with "*" has matched nothing. It prints nothing for any other prefix.
+func HintWildcard(stderr io.Writer, prefix string) {
+	if strings.Contains(prefix, "*") {
+		fmt.Fprintln(stderr, `semanode: names are matched by prefix, and "*" is not a wildcard`)
+	}
 }
 
 // DashHint explains a flag whose hyphens a web page or mail program has turned into a longer dash. It

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
 
 	"github.com/semanode/sema/internal/text/escape"
 )
@@ -15,7 +16,15 @@ import (
 type Printer struct {
 	W     io.Writer
 	JSON  bool
-	Width int // maximum width of tables; 0 means the width of the terminal, or no limit if there is none
+	Width int // overrides the width of the terminal
+}
+
+// width returns the width of the terminal, or 0 if there is none.
+func (p Printer) width() int {
+	if p.Width == 0 && IsTerminal(p.W) {
+		return TerminalWidth(p.W, os.Getenv)
+	}
+	return p.Width
 }
 
 // Printf prints text with invisible characters escaped.

@@ -59,5 +59,19 @@ func (p Printer) Time(t time.Time) string {
 	return t.Local().Format("2006-01-02 15:04:05 MST")
 }
 
+// Age formats d in at most two units, such as "3h05m". A negative d, which clocks that differ can cause, is "0s".
+func Age(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d >= day:
+		return fmt.Sprintf("%dd%02dh", d/day, d%day/time.Hour)
+	case d >= time.Hour:
+		return fmt.Sprintf("%dh%02dm", d/time.Hour, d%time.Hour/time.Minute)
+	case d >= time.Minute:
+		return fmt.Sprintf("%dm%02ds", d/time.Minute, d%time.Minute/time.Second)
+	}
+	return fmt.Sprintf("%ds", max(d, 0)/time.Second)
+}
+
 // DocsLink starts the last paragraph of a help text. Append the path of a page in the repository.
 const DocsLink = "\n\nDocumentation:\nhttps://github.com/semanode/sema/blob/main/"

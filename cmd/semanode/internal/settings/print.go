@@ -33,7 +33,7 @@ func Print(p output.Printer, flags *pflag.FlagSet, s *Sources, warnings []string
 	for _, setting := range all {
 		t.Row(setting.Key, setting.Value, setting.Source)
 	}
-	if err := t.Flush(); err != nil {
+	if err := t.FlushFitted(output.Fit{Shorten: "VALUE"}); err != nil {
 		return err
 	}
 	for _, warning := range warnings {
