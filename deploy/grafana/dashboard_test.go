@@ -1,0 +1,67 @@
+// Package grafana_test checks the dashboard's definition. It does not run Grafana.
+package grafana_test
+
+import (
+	"encoding/json"
+	"os"
+	"slices"
+	"testing"
+)
+
+type panel struct {
+	Type, Title string
+	Panels      []panel // of a collapsed row
+	Targets     []struct{ Instant, Range bool }
+	Options     struct{ Legend struct{ Calcs []string } }
+	FieldConfig struct {
+		Defaults struct{ Mappings []mapping }
+	}
+}
+
+type mapping struct {
+	Options struct{ Match string }
+}
+
+func readPanels(t *testing.T) []panel {
+	t.Helper()
+	text, err := os.ReadFile("sema.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var dashboard panel
+	if err := json.Unmarshal(text, &dashboard); err != nil {
+		t.Fatal(err)
+	}
+	panels := dashboard.Panels
+	for _, row := range dashboard.Panels {
+		panels = append(panels, row.Panels...)
+	}
+	return panels
+}
+
+// A panel without a time axis shows the last value of every series that its query returns. With a range query, that
+// includes former leaders, and values from before an outage.
+func TestPanelsShowOnlyCurrentValues(t *testing.T) {
+	checked := 0
+	for _, p := range readPanels(t) {
+		if slices.Contains(p.Options.Legend.Calcs, "lastNotNull") {
+			t.Errorf("the legend of %q keeps the last value of a series that has ended", p.Title)
+		}
+		if p.Type == "row" || p.Type == "timeseries" {
+			continue
+		}
+		checked++
+		for _, target := range p.Targets {
+			if !target.Instant || target.Range {
+				t.Errorf("%q has a range query: set instant to true and range to false", p.Title)
+			}
+		}
+		mapsNull := slices.ContainsFunc(p.FieldConfig.Defaults.Mappings, func(m mapping) bool { return m.Options.Match == "null" })
+		if !mapsNull {
+			t.Errorf("%q would show a missing value in the color of a healthy one: add a value mapping for null", p.Title)
+		}
+	}
+	if checked == 0 {
+		t.Error("the dashboard has no panel with a single value")
+	}
+}
