@@ -12,7 +12,8 @@ func TestExpiredLockStopsCounting(t *testing.T) {
 	lock := func(name string, age, ttl time.Duration) object {
 		granted := time.Now().Add(-age)
 		return object{"name": name, "holding": 1, "waiting": 0, "holders": []object{
-			{"owner": "alice", "holderToken": "1", "createdAt": granted, "expiresAt": granted.Add(ttl), "expired": ttl < age}}}
+			{"owner": "alice", "holderToken": "1", "timeout": ttl.String(), "createdAt": granted,
+				"expiresAt": granted.Add(ttl), "expired": ttl < age}}}
 	}
 	s := scene{status: incident().status, semaphores: []object{
 		lock("abandoned", 72*time.Hour, 2*time.Second), lock("running", 24*time.Hour, 48*time.Hour)}}

@@ -139,3 +139,36 @@ func TestNodesShowVersionsAndMissingMajority(t *testing.T) {
 	c.all[2].Kill()
 	p.shows("#notices", "no majority among the reachable nodes (n1)")
 }
+
+// The indicator is red during an outage and green afterwards, on a node and through "semanode ui".
+func TestIndicatorFollowsMajority(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 3, "")
+	survivor := c.leader()
+	direct := open(t, c.url(survivor))
+	proxied := open(t, startUI(t, executable(t), c.all[survivor].GRPCAddr(), ""))
+	expect := func(indicator, text string) {
+		t.Helper()
+		direct.shows(indicator, text)
+		proxied.shows(indicator, text)
+	}
+	expect("#connection.live", "Live")
+	c.all[(survivor+1)%3].Kill()
+	c.all[(survivor+2)%3].Kill()
+	expect("#connection.lost", "No majority")
+	c.start((survivor + 1) % 3)
+	expect("#connection.live", "Live")
+
+	c.all[(survivor+1)%3].Kill()
+	c.all[survivor].Kill()
+	direct.shows("#connection.lost", "Disconnected")
+	proxied.shows("#connection.lost", "Status unknown")
+}
+
+func TestIndicatorIsRedDuringElection(t *testing.T) {
+	t.Parallel()
+	s := scene{status: object{"nodes": []object{{"id": "n1", "state": "candidate"}, {"id": "n2", "state": "follower"}}}}
+	p := open(t, s.serve(t))
+	p.shows("#count", "No locks are held.")
+	p.shows("#connection.lost", "No leader")
+}

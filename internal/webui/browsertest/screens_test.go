@@ -60,6 +60,15 @@ func (s scene) serve(t *testing.T) string {
 	refusal := func(code, message string) object { return object{"error": object{"code": code, "message": message}} }
 	mux.Handle("GET /v1/status", respond(200, s.status))
 	mux.Handle("GET /v1/list", respond(200, object{"semaphores": s.semaphores, "next": s.next}))
+	mux.HandleFunc("GET /v1/get", func(w http.ResponseWriter, r *http.Request) {
+		found := object{"holders": []object{}}
+		for _, semaphore := range s.semaphores {
+			if semaphore["name"] == r.FormValue("name") {
+				found = semaphore
+			}
+		}
+		respond(200, found)(w, r)
+	})
 	mux.Handle("GET /v1/history", respond(200, s.history))
 	mux.Handle("GET /v1/history/top", respond(200, s.ranking))
 	mux.Handle("GET /v1/deadlocks", respond(200, object{"deadlocks": append([]object{}, s.deadlocks...)}))
@@ -113,7 +122,7 @@ func incident() scene {
 	return scene{
 		status: object{"nodes": []object{{"id": "n1", "grpcAddr": "10.0.0.1:7362", "leader": true}}},
 		semaphores: []object{{"name": "billing/leader", "holding": 1, "waiting": 1,
-			"holders": []object{{"owner": "billing-1", "holderToken": "4701", "createdAt": ago(40 * m), "expiresAt": ago(-m)}},
+			"holders": []object{{"owner": "billing-1", "holderToken": "4701", "timeout": "2m0s", "createdAt": ago(40 * m), "expiresAt": ago(-m)}},
 			"line":    []object{{"position": 1, "owner": "billing-2", "since": ago(30 * m)}}}},
 		history: object{"records": records, "summaries": []object{summary}, "coverage": coverage},
 		ranking: object{"approximate": true, "coverage": coverage, "names": []object{
@@ -139,7 +148,8 @@ func TestScreens(t *testing.T) {
 			line = append(line, object{"position": i + 1, "owner": w, "since": ago(len(waiters)-i) * ago(47*time.Second)})
 		}
 		return object{"name": name, "holding": 1, "waiting": len(waiters), "line": line,
-			"holders": []object{{"owner": owner, "holderToken": "4711", "timeout": "1m0s", "createdAt": ago(since), "expiresAt": ago(-left)}}}
+			"holders": []object{{"owner": owner, "holderToken": "4711", "timeout": "1m0s", "createdAt": ago(since),
+				"updatedAt": ago(time.Minute - left), "expiresAt": ago(-left), "expired": left < 0}}}
 	}
 	busy := []object{
 		hold("backup/db-1", "host-a", 4*time.Minute, 52*time.Second),
@@ -177,8 +187,11 @@ func TestScreens(t *testing.T) {
 	history.height = 1700
 	history.deadlocks = nil
 	contention.query = "?view=contention"
+	crowded := timelineScene(crowdedLanes()...)
+	crowded.height = 1900
 	for name, s := range map[string]scene{
 		"history":    history,
+		"crowded":    crowded,
 		"contention": contention,
 		"deadlock":   incident(),
 		"busy":       {status: healthy, semaphores: busy, ended: ended},
@@ -189,11 +202,12 @@ func TestScreens(t *testing.T) {
 		"long": {status: object{"nodes": []object{node("n1", "leader", 182734)}}, ended: []object{{"name": long, "owner": long, "holderToken": "1", "forced": true, "at": ago(0)}},
 			semaphores: []object{hold(long, long, time.Minute, time.Minute, long), hold("<b>bold</b>", "\u202eevil<img src=x onerror=alert(1)>", time.Minute, time.Minute), hold("short", "", 0, 0)},
 			click:      `document.querySelectorAll('.toggle')[0].click()`},
-		"no-leader": {status: object{"nodes": []object{node("n1", "follower", 182734), node("n2", "candidate", 170000), gone}, "warnings": []string{"n1 and n2 have different access files: use the same file on every node"}}, semaphores: busy},
-		"denied":    {denied: true},
-		"ask":       {status: healthy, semaphores: busy, click: `document.querySelectorAll('.toggle')[1].click(); setTimeout(() => document.querySelector('.details .danger').click(), 300)`},
-		"revoke":    {status: healthy, semaphores: busy, click: `document.querySelectorAll('.toggle')[1].click(); setTimeout(() => document.querySelector('.details .primary').click(), 300)`},
-		"refused":   {status: healthy, semaphores: busy, click: `document.querySelectorAll('.toggle')[1].click(); setTimeout(() => { document.querySelector('.details .danger').click(); document.getElementById('release-confirm').click() }, 300)`},
+		"no-leader":   {status: object{"nodes": []object{node("n1", "follower", 182734), node("n2", "candidate", 170000), gone}, "warnings": []string{"n1 and n2 have different access files: use the same file on every node"}}, semaphores: busy},
+		"no-majority": {status: object{"nodes": []object{node("n1", "candidate", 182734), gone}}, semaphores: busy},
+		"denied":      {denied: true},
+		"ask":         {status: healthy, semaphores: busy, click: `document.querySelectorAll('.toggle')[1].click(); setTimeout(() => document.querySelector('.details .danger').click(), 300)`},
+		"revoke":      {status: healthy, semaphores: busy, click: `document.querySelectorAll('.toggle')[1].click(); setTimeout(() => document.querySelector('.details .primary').click(), 300)`},
+		"refused":     {status: healthy, semaphores: busy, click: `document.querySelectorAll('.toggle')[1].click(); setTimeout(() => { document.querySelector('.details .danger').click(); document.getElementById('release-confirm').click() }, 300)`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			url := s.serve(t) + s.query

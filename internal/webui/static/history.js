@@ -48,6 +48,8 @@ class Results {
   #summarized = 0;
   #waiting = 0;
   #allWaiters = true;
+  /** @type {Map<string, number>} by name */
+  #unloadedWaiters = new Map();
   #params;
   #heldAt;
   #signal;
@@ -114,6 +116,10 @@ class Results {
       this.#spans.push(...spans);
       this.#waiting = spans.length;
       this.#allWaiters = !page.next && page.semaphores.every((s) => s.waiting === (s.line?.length ?? 0));
+      const allWaitersMatch = !owner && end >= asOf;
+      if (allWaitersMatch) {
+        this.#unloadedWaiters = new Map(page.semaphores.map((s) => [s.name, s.waiting - (s.line?.length ?? 0)]));
+      }
     } catch {
       this.#allWaiters = false; // the status reports it
     }
@@ -132,7 +138,13 @@ class Results {
     if (focused && older.hidden) {
       spans.at(-1)?.row.focus();
     }
-    drawTimeline(spans, [...this.#gaps.values()], { heldAt: this.#heldAt, since: Date.parse(since), until: Date.parse(until), more: Boolean(pageToken) });
+    drawTimeline(spans, [...this.#gaps.values()], {
+      heldAt: this.#heldAt,
+      since: Date.parse(since),
+      until: Date.parse(until),
+      more: Boolean(pageToken),
+      unloadedWaiters: this.#unloadedWaiters,
+    });
   }
 
   #status() {
@@ -199,7 +211,7 @@ function summarySpan(summary) {
     `${preciseDuration(parseDuration(summary.held))} in total`,
     [element('span', 'outcome summary', `summary of ${label}`), element('small', '', `${summary.expired.toLocaleString()} expired`), element('small', '', timestamp(ended))],
   );
-  return { lanes: [summary.name + (summary.prefix ? '…' : '')], kind: 'summary', label, title: `Summary of ${label}`, requested: granted, granted, ended, row };
+  return { lanes: [summary.name + (summary.prefix ? '…' : '')], kind: 'summary', label, title: `Summary of ${label}`, requested: granted, granted, ended, count: summary.locks, row };
 }
 
 /** @param {Semaphore} semaphore @param {Waiter} waiter @param {number} asOf @returns {Span} */

@@ -71,11 +71,27 @@ const createEnded = (ended) => element(
   element('time'),
 );
 
+/** Returns the class and the text of the connection indicator. */
+function connectionState() {
+  if (nodes.refusal?.code === 'UNREACHABLE') {
+    return ['lost', 'Disconnected, retrying'];
+  }
+  if (nodes.outage) { // the watch stays open without a leader
+    return ['lost', nodes.outage];
+  }
+  if (semaphores.followed) {
+    return ['live', 'Live'];
+  }
+  if (semaphores.known) {
+    return ['', 'Polling'];
+  }
+  return ['', semaphores.refusal ? 'Request rejected' : 'Connecting…'];
+}
+
 function drawConnection() {
-  const connection = byID('connection');
-  const unreachable = nodes.refusal?.code === 'UNREACHABLE';
-  connection.className = unreachable ? 'lost' : semaphores.followed ? 'live' : '';
-  setText(connection, unreachable ? 'Disconnected, retrying' : semaphores.followed ? 'Live' : semaphores.known ? 'Polling' : semaphores.refusal ? 'Request rejected' : 'Connecting…');
+  const [className, text] = connectionState();
+  byID('connection').className = className;
+  setText(byID('connection'), text);
   byID('nodes').parentElement.hidden = !nodes.known;
   byID('semaphores-section').hidden = byID('ended-section').hidden = !semaphores.known && semaphores.refusal !== null;
   const notices = [...new Set(problems())];

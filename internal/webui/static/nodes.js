@@ -55,7 +55,24 @@ export class Nodes {
   get mayHaveLeader() {
     return Boolean(leaderOf(this.status)) || limitsOfView(this.status).length > 0;
   }
+
+  /** Why the displayed locks may be out of date although the server responds, or "" if the cluster has a leader. */
+  get outage() {
+    if (!this.known) {
+      return '';
+    }
+    if (this.refusal) {
+      return 'Status unknown';
+    }
+    if (leaderOf(this.status)) { // a leader without a majority steps down
+      return '';
+    }
+    return reachesMajority(this.status) ? 'No leader' : 'No majority';
+  }
 }
+
+/** @param {Status} status */
+const reachesMajority = ({ nodes }) => 2 * nodes.filter((n) => !n.error).length > nodes.length;
 
 /** @param {Status} status */
 const leaderOf = (status) => status.nodes.filter((n) => n.leader).sort((a, b) => b.term - a.term)[0];
@@ -70,7 +87,7 @@ function limitsOfView(status) {
   if (status.nodes.length === 1 && reached.length === 0) {
     return [`This node (${status.nodes[0].id}) is not a member: it has lost its disk, or waits to be added. Other nodes may have a leader. ${advice}`];
   }
-  if (!leaderOf(status) && 2 * reached.length <= status.nodes.length) {
+  if (!leaderOf(status) && !reachesMajority(status)) {
     return [`There is no leader and no majority among the reachable nodes (${reached.join(', ')}). The others are down, are cut off or have lost their disks. ${advice}`];
   }
   return [];

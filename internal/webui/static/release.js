@@ -3,7 +3,8 @@
 
 import { get, post, Refusal } from './api.js';
 import { byID, readable, setText } from './dom.js';
-import { clock, lastLeaseEnd } from './time.js';
+import { sinceRenewal, ttlOf } from './lease.js';
+import { between, clock, duration, lastLeaseEnd } from './time.js';
 
 /** @import { Holder, Semaphore } from './api.js' */
 
@@ -33,7 +34,47 @@ export function askToEnd(name, holder, force) {
   setText(confirm, force ? 'Force release' : 'Revoke');
   setText(progress, '');
   setText(byID('release-cancel'), 'Cancel');
+  showLease(holder);
   dialog.showModal();
+  followLease(name, holder.holderToken, signal);
+}
+
+/** @param {Holder} holder */
+function showLease(holder) {
+  const age = sinceRenewal(holder);
+  const state = holder.finished ? ' (released, kept for its minimum hold time)' : holder.expired ? ' (expired)' : '';
+  setText(byID('release-ttl'), (ttlOf(holder) || 'none') + state);
+  setText(byID('release-renewal'), age ? `${age} ago` : `never (acquired ${duration(between(holder.createdAt))} ago)`);
+}
+
+/**
+ * Updates the last renewal while the dialog is open. An outdated one would make a running holder look stopped.
+ * @param {string} name @param {string} token @param {AbortSignal} signal
+ */
+async function followLease(name, token, signal) {
+  for (; dialog.open && !signal.aborted; await pause()) {
+    try {
+      const holder = await findHolder(name, token, signal);
+      if (!holder) {
+        setText(byID('release-renewal'), 'no longer held');
+        return;
+      }
+      showLease(holder);
+    } catch {
+      if (!signal.aborted) {
+        setText(byID('release-renewal'), 'unknown (the last check failed)');
+      }
+    }
+  }
+}
+
+const pause = () => new Promise((resolve) => setTimeout(resolve, 1000));
+
+/** Returns the current state of a holder, unless its lock has ended. @param {string} name @param {string} token @param {AbortSignal} signal */
+async function findHolder(name, token, signal) {
+  const { holders } = /** @type {Semaphore} */ ((await get('v1/get', { name }, signal)).body);
+  signal.throwIfAborted();
+  return holders.find((h) => h.holderToken === token); // the oldest are listed, so a holder cannot drop out
 }
 
 /** @param {string} name @param {string} token @param {boolean} force @param {AbortSignal} signal */
@@ -58,11 +99,10 @@ async function end(name, token, force, signal) {
 
 /** Displays the state of a revoked lock until it has ended or the dialog is closed. @param {string} name @param {string} token @param {AbortSignal} signal */
 async function follow(name, token, signal) {
-  for (let done = false; !done && dialog.open; await new Promise((resolve) => setTimeout(resolve, 1000))) {
+  for (let done = false; !done && dialog.open; await pause()) {
     let text = '';
     try {
-      const { holders } = /** @type {Semaphore} */ ((await get('v1/get', { name }, signal)).body);
-      const holder = holders.find((h) => h.holderToken === token); // the oldest are listed, so a holder cannot drop out
+      const holder = await findHolder(name, token, signal);
       if (!holder) {
         [done, text] = [true, 'Done. This holder no longer holds the lock.'];
       } else if (holder.finished) {

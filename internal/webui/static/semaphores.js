@@ -275,7 +275,7 @@ export class Semaphores {
     }
   }
 
-  /** Copies the TTL, expiry and cutoff of each known holder, which the stream does not update. @param {Semaphore} asked */
+  /** Copies the TTL, last renewal, expiry and cutoff of each known holder, which the stream does not update. @param {Semaphore} asked */
   #renew(asked) {
     for (const holder of this.held.get(asked.name)?.holders ?? []) {
       const renewed = asked.holders.find((h) => h.holderToken === holder.holderToken);
@@ -284,6 +284,7 @@ export class Semaphores {
         holder.cutoff = renewed.cutoff;
         holder.timeout = renewed.timeout;
         holder.expiresAt = renewed.expiresAt;
+        holder.updatedAt = renewed.updatedAt;
         holder.expired = renewed.expired;
       }
     }

@@ -2,6 +2,7 @@
 // The table of semaphores.
 
 import { byID, cell, element, markSorted, plural, readable, setText, syncChildren, tableRow } from './dom.js';
+import { leaseText } from './lease.js';
 import { askToEnd } from './release.js';
 import { historyOf, link } from './route.js';
 import { shownHolder } from './semaphores.js';
@@ -140,7 +141,7 @@ function summaryNotes(s) {
 
 /** @param {Holder} holder @param {number} maxNames how many other names of a multi-lock to list */
 function holderNotes(holder, maxNames) {
-  const notes = [];
+  const notes = [note('lease', leaseText(holder))];
   if (holder.cutoff && !holder.finished) {
     const stopsBy = holder.expiresAt ? `stops by ${clock(lastLeaseEnd(holder, holder.expiresAt))}` : 'held until it is released';
     notes.push(holder.cutoff.reason === 'revoked' ? note('revoked', `revoked, ${stopsBy}`) : note('', `maximum hold time, ${stopsBy}`));

@@ -2,25 +2,28 @@
 // The timeline chart, with one lane per name. The table below it has the same information as text.
 
 import { byID, element, isolated, plural, readable, setText } from './dom.js';
+import { fractionOf, layOutLane } from './lane.js';
 import { gapText } from './query.js';
 import { now, timestamp } from './time.js';
 
 /** @import { Gap } from './api.js' */
+/** @import { Bar } from './lane.js' */
 
 /**
  * A lock, a summary or a waiter. It waits from requested to granted, holds from granted to ended, and may
- * block others for longer.
+ * block others for longer. A summary stands for count locks.
  * @typedef {{lanes: string[], kind: string, label: string, title: string, requested: number, granted: number,
- *   ended: number, blocked?: number, row: HTMLElement}} Span
+ *   ended: number, blocked?: number, count?: number, row: HTMLElement}} Span
  * @typedef {{from: number, to: number}} Period
- * @typedef {{heldAt: boolean, since: number, until: number, more: boolean}} Scope the times are NaN if they are not set
+ * @typedef {{heldAt: boolean, since: number, until: number, more: boolean, unloadedWaiters: Map<string, number>}} Scope
+ *   the times are NaN if they are not set
  */
 
 const maxLanes = 20;
-const maxTracks = 8; // per lane; further concurrent spans overlap
 
 /** @param {Span[]} spans @param {Gap[]} gaps @param {Scope} scope */
 export function drawTimeline(spans, gaps, scope) {
+  window.onresize = () => drawTimeline(spans, gaps, scope); // the width determines which bars fit
   byID('timeline-figure').hidden = spans.length === 0;
   if (spans.length === 0) {
     return;
@@ -48,13 +51,17 @@ export function drawTimeline(spans, gaps, scope) {
   const activity = (lane) => lane.length + lane.filter(({ kind }) => kind !== 'held').length;
   const names = [...lanes].sort(([, a], [, b]) => activity(b) - activity(a)).slice(0, maxLanes).map(([name]) => name).sort();
   const chart = byID('timeline');
+  const axis = chart.appendChild(createAxis(period));
+  const width = Math.max(axis.clientWidth, 1); // it is 0 while another view is displayed
   chart.replaceChildren(...names.map((name) => {
-    const tracks = createTracks(lanes.get(name) ?? [], period);
-    tracks.prepend(...visible.map(({ kind, title, from, to }) => place(element('div', `band ${kind}`), title, from, to, period)));
+    const { tracks, omitted, detached } = layOutLane(lanes.get(name) ?? [], period, width);
+    const drawn = element('div', 'tracks',
+      ...visible.map((band) => createBand(band, period)),
+      ...tracks.map((bars) => element('div', 'track', ...bars.map((bar) => createBar(bar, detached, period, width)))));
     const label = element('div', 'lane-name', isolated(name));
     label.title = readable(name);
-    return element('div', 'lane', label, tracks);
-  }), createAxis(period));
+    return element('div', 'lane', label, drawn, element('p', 'omitted', omittedText(omitted, scope.unloadedWaiters.get(name) ?? 0)));
+  }), axis);
   chart.ariaLabel = `Timeline of ${plural(names.length, 'name')} from ${timestamp(period.from)} to ${timestamp(period.to)}. The table below has the same locks.`;
   setText(byID('timeline-note'), [
     lanes.size > maxLanes ? `The timeline shows the busiest ${maxLanes} of ${plural(lanes.size, 'name')}. The table has all of them.` : '',
@@ -90,45 +97,44 @@ function periodOf(spans, { since, until }, loadedFrom, marked) {
   return { from, to: Math.max(since || until ? Math.min(until || Infinity, Math.max(now(), last)) : last + margin, from + 1000) };
 }
 
-/** Positions an element, cut to the period. @param {HTMLElement} made @param {string} title @param {number} from @param {number} to @param {Period} period */
-function place(made, title, from, to, period) {
-  /** @param {number} time */
-  const percent = (time) => 100 * Math.min(Math.max((time - period.from) / (period.to - period.from), 0), 1);
-  made.style.left = `${percent(from)}%`;
-  made.style.width = `${percent(to) - percent(from)}%`;
+/** @param {HTMLElement} made @param {number} left @param {number} right as fractions of the lane's width */
+function place(made, left, right) {
+  made.style.left = `${100 * left}%`;
+  made.style.width = `${100 * (right - left)}%`;
+}
+
+/** @param {{kind: string, title: string, from: number, to: number}} band @param {Period} period */
+function createBand({ kind, title, from, to }, period) {
+  const made = element('div', `band ${kind}`);
   made.title = title;
-  made.classList.toggle('earlier', from < period.from);
+  place(made, fractionOf(from, period), fractionOf(to, period));
   return made;
 }
 
-/** Puts each span on the first track that is free. @param {Span[]} spans @param {Period} period */
-function createTracks(spans, period) {
-  /** @type {{track: HTMLElement, busyUntil: number}[]} */
-  const tracks = [];
-  for (const span of spans.toSorted((a, b) => a.requested - b.requested)) {
-    let free = tracks.find(({ busyUntil }) => busyUntil <= span.requested + 1); // times are rounded to 1 ms
-    if (!free && tracks.length < maxTracks) {
-      free = { track: element('div', 'track'), busyUntil: 0 };
-      tracks.push(free);
-    }
-    free ??= tracks.reduce((a, b) => (b.busyUntil < a.busyUntil ? b : a));
-    free.busyUntil = Math.max(free.busyUntil, span.blocked || span.ended);
-    const bars = [];
-    if (span.kind === 'waiting' || span.granted > Math.max(span.requested, period.from)) {
-      bars.push(place(element('div', 'wait', span.kind === 'waiting' ? isolated(span.label) : ''), span.title, span.requested, span.granted, period));
-    }
-    if (span.kind !== 'waiting') {
-      bars.push(place(element('div', `span ${span.kind}`, isolated(span.label)), span.title, span.granted, span.ended, period));
-    }
-    if (span.blocked) {
-      bars.push(place(element('div', 'wait blocked'), span.title, span.ended, span.blocked, period));
-    }
-    for (const bar of bars) {
-      bar.addEventListener('click', () => span.row.focus());
-    }
-    free.track.append(...bars);
+/** @param {Bar} bar @param {boolean} detached whether waits are apart from their locks @param {Period} period @param {number} width */
+function createBar({ part, span, left, right }, detached, period, width) {
+  const classes = { waiter: 'wait', wait: 'wait', lock: `span ${span.kind}`, blocked: 'wait blocked' };
+  const labeled = part === 'wait' ? detached : part !== 'blocked';
+  const made = element('div', classes[part], labeled ? isolated(span.label) : '');
+  made.title = span.title;
+  made.classList.toggle('earlier', part === 'lock' && span.granted < period.from);
+  made.addEventListener('click', () => span.row.focus());
+  place(made, left / width, right / width);
+  return made;
+}
+
+/** Counts what a lane does not show. @param {Pick<Bar, 'part' | 'span'>[]} omitted @param {number} unloadedWaiters */
+function omittedText(omitted, unloadedWaiters) {
+  const counts = { lock: 0, waiter: unloadedWaiters, wait: 0, blocked: 0 };
+  for (const { part, span } of omitted) {
+    counts[part] += span.count ?? 1;
   }
-  return element('div', 'tracks', ...tracks.map(({ track }) => track));
+  const texts = [
+    counts.lock > 0 ? plural(counts.lock, 'more lock') : '',
+    counts.waiter > 0 ? plural(counts.waiter, 'more waiter') : '',
+    counts.wait > 0 ? plural(counts.wait, 'earlier wait') : '',
+  ].filter(Boolean);
+  return texts.length > 0 ? `Not drawn: ${texts.join(', ')}` : '';
 }
 
 /** @param {Period} period */
