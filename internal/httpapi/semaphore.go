@@ -62,6 +62,9 @@ type ticketJSON struct {
 	Owner    string    `json:"owner"`
 	Since    time.Time `json:"since"`
 	Names    int       `json:"names,omitempty"` // number of names of a multi-lock
+	Permits  int       `json:"permits,omitempty"`
+	Weight   int       `json:"weight,omitempty"`
+	Shared   bool      `json:"shared,omitempty"`
 }
 
 // reservationJSON describes a [sema.Reservation].
@@ -94,7 +97,8 @@ func semaphoreToJSON(s sema.Semaphore) semaphoreJSON {
 		out.Holders = append(out.Holders, holderToJSON(h))
 	}
 	for _, t := range s.Line {
-		out.Line = append(out.Line, ticketJSON{t.Position, t.Owner, t.Since.UTC(), t.Names})
+		out.Line = append(out.Line, ticketJSON{Position: t.Position, Owner: t.Owner, Since: t.Since.UTC(), Names: t.Names,
+			Permits: t.Terms.Permits, Weight: t.Terms.Weight, Shared: t.Terms.Shared})
 	}
 	for _, r := range s.Reservations {
 		out.Reservations = append(out.Reservations, reservationToJSON(r))

@@ -145,7 +145,7 @@ func TestScreens(t *testing.T) {
 	hold := func(name, owner string, since, left time.Duration, waiters ...string) object {
 		line := []object{}
 		for i, w := range waiters {
-			line = append(line, object{"position": i + 1, "owner": w, "since": ago(len(waiters)-i) * ago(47*time.Second)})
+			line = append(line, object{"position": i + 1, "owner": w, "shared": i%2 == 1, "since": ago(len(waiters)-i) * ago(47*time.Second)})
 		}
 		return object{"name": name, "holding": 1, "waiting": len(waiters), "line": line,
 			"holders": []object{{"owner": owner, "holderToken": "4711", "timeout": "1m0s", "createdAt": ago(since),
@@ -157,7 +157,7 @@ func TestScreens(t *testing.T) {
 		hold("deploy", "ci-runner-17", 26*time.Hour, -3*time.Minute),
 		hold("nightly-report", "cron@reports", 12*time.Second, 48*time.Second, "cron@reports-2", "alice", "bob"),
 		{"name": "license/cad", "holding": 3, "permitsInUse": 3, "permitLimit": 3, "waiting": 1,
-			"line": []object{{"position": 1, "owner": "ws-9", "since": ago(9 * time.Minute)}}, "holders": []object{
+			"line": []object{{"position": 1, "owner": "ws-9", "permits": 3, "since": ago(9 * time.Minute)}}, "holders": []object{
 				{"owner": "ws-1", "holderToken": "51", "timeout": "5m0s", "createdAt": ago(time.Hour), "expiresAt": ago(-4 * time.Minute), "permits": 3, "weight": 1, "slots": []int{0}},
 				{"owner": "ws-4", "holderToken": "54", "timeout": "5m0s", "createdAt": ago(time.Minute), "expiresAt": ago(-4 * time.Minute), "permits": 3, "weight": 1, "slots": []int{2}},
 				{"owner": "ws-5", "holderToken": "55", "timeout": "5m0s", "createdAt": ago(time.Second), "expiresAt": ago(-4 * time.Minute), "permits": 3, "weight": 1, "slots": []int{1}},

@@ -7,7 +7,8 @@
  * @typedef {{owner: string, holderToken: string, timeout: string, expiresAt?: string, createdAt: string, slots?: number[],
  *   permits?: number, weight?: number, shared?: boolean, finished?: boolean, expired?: boolean, also?: Part[],
  *   cutoff?: Cutoff, updatedAt?: string}} Holder
- * @typedef {{position: number, owner: string, since: string, names?: number}} Waiter
+ * @typedef {{position: number, owner: string, since: string, names?: number, permits?: number, weight?: number,
+ *   shared?: boolean}} Waiter
  * @typedef {{owner: string, since: string, waitingFor: string, weight?: number, shared?: boolean}} Reservation
  * @typedef {{name: string, holders: Holder[], holding: number, line?: Waiter[], waiting: number,
  *   permitsInUse?: number, permitLimit?: number, reservations?: Reservation[], reserved?: number}} Semaphore

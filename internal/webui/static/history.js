@@ -5,7 +5,7 @@ import { get } from './api.js';
 import { byID, cell, commas, element, isolated, plural, readable, tableRow } from './dom.js';
 import { drawCoverage, parameters, read, run } from './query.js';
 import { nameLink, usageLink } from './route.js';
-import { mode } from './table.js';
+import { mode, requestedMode } from './table.js';
 import { now, parseDuration, preciseDuration, timestamp } from './time.js';
 import { drawTimeline } from './timeline.js';
 
@@ -215,10 +215,11 @@ function summarySpan(summary) {
 }
 
 /** @param {Semaphore} semaphore @param {Waiter} waiter @param {number} asOf @returns {Span} */
-function waiterSpan({ name }, { owner, since, position }, asOf) {
+function waiterSpan({ name }, waiter, asOf) {
+  const { owner, since, position } = waiter;
   const requested = Date.parse(since);
   const ended = Math.max(asOf, requested);
   const row = createRow([nameLink(name)], [isolated(owner)], preciseDuration(ended - requested), '', '',
-    [element('span', 'outcome waiting', 'still waiting'), element('small', '', `position ${position}`)]);
-  return { lanes: [name], kind: 'waiting', label: owner, title: `${readable(owner)}: waiting since ${timestamp(requested)}`, requested, granted: ended, ended, row };
+    [element('span', 'outcome waiting', 'still waiting'), element('small', '', `position ${position}`), element('small', '', requestedMode(waiter))]);
+  return { lanes: [name], kind: 'waiting', label: owner, title: `${readable(owner)}: waiting since ${timestamp(requested)}, ${requestedMode(waiter)}`, requested, granted: ended, ended, row };
 }

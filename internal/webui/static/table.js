@@ -244,5 +244,17 @@ const createWaiter = (waiter) => element('li', '', element('bdi', '', readable(w
 
 /** @param {HTMLLIElement} item @param {Waiter} waiter */
 function updateWaiter(item, waiter) {
-  setText(item.children[1], `waiting for ${duration(between(waiter.since))}${waiter.names ? ` · multi-lock of ${waiter.names} names` : ''}`);
+  const facts = [`waiting for ${duration(between(waiter.since))}`, requestedMode(waiter)];
+  if (waiter.names) {
+    facts.push(`multi-lock of ${waiter.names} names`);
+  }
+  setText(item.children[1], facts.join(' · '));
+}
+
+/** @param {Waiter} waiter */
+export function requestedMode({ shared, permits = 1, weight = 1 }) {
+  if (shared) {
+    return 'read (shared)';
+  }
+  return permits > 1 ? `${weight} of ${permits} permits` : 'write (exclusive)';
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -164,7 +165,21 @@ func waitFree(r *connect.Flags, cmd *cobra.Command, name string, limit time.Dura
 // changePrinter returns a function that prints successive changes.
 func changePrinter(p output.Printer) func(sema.Change) error {
 	if p.JSON {
-		return func(c sema.Change) error { return p.Encode(httpapi.ChangeToJSON(c)) }
+		return func(c sema.Change) error { return p.Encode(httpapi.ChangeToJSON(withoutWaiterTerms(c))) }
 	}
 	return (&changeText{Printer: p, ended: map[string][]sema.EndedHold{}}).print
+}
+
+// withoutWaiterTerms returns a copy of c whose waiters have no lock options. The JSON of watch is stable, and does not
+// include the fields that the HTTP API has for them.
+func withoutWaiterTerms(c sema.Change) sema.Change {
+	c.Semaphores = slices.Clone(c.Semaphores)
+	for i := range c.Semaphores {
+		line := slices.Clone(c.Semaphores[i].Line)
+		for j := range line {
+			line[j].Terms = sema.Terms{}
+		}
+		c.Semaphores[i].Line = line
+	}
+	return c
 }

@@ -70,3 +70,13 @@ func TestDiffEventsInfersEventsFromStates(t *testing.T) {
 		t.Errorf("initial state: got %q, want the holder and the time", got)
 	}
 }
+
+func TestWatchJSONOfWaiterIsStable(t *testing.T) {
+	waiter := sema.Ticket{Position: 1, Owner: "ann", Since: granted, Terms: sema.Terms{Permits: 4, Weight: 2}}
+	var b strings.Builder
+	change := sema.Change{Semaphores: []sema.Semaphore{{Name: "a", Line: []sema.Ticket{waiter}, Waiting: 1}}}
+	must(t, changePrinter(output.Printer{W: &b, JSON: true})(change))
+	if want := `"line":[{"position":1,"owner":"ann","since":"2026-01-02T03:04:05Z"}]`; !strings.Contains(b.String(), want) {
+		t.Errorf("got %s, want %s", b.String(), want)
+	}
+}
