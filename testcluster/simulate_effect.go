@@ -15,6 +15,8 @@ type effect struct {
 	isBegin bool // it only begins a transaction, so it is no progress
 	try     func() error
 	wait    func() error // precedes another try after [simsql.ErrBlocked]
+
+	suspendIdleLimit func() // not nil for a COMMIT
 }
 
 // Do runs an effect on a shared resource, such as a read, a write or a payment, and returns its error. It then runs
@@ -34,12 +36,14 @@ func newEffect(what string, run func() error) effect {
 }
 
 func (r *Replica) do(e effect) error {
+	followsFault := r.followsFault()
 	r.host.gate.Pass(nil)
 	if r.life.Err() != nil {
 		<-time.After(spinDelay)
 		return errReplicaEnded
 	}
 	pending := r.host.sim.intercept(r, e)
+	pending.mayBeStale = pending.mayBeStale || followsFault
 	err := r.tryEffect(pending)
 	for errors.Is(err, simsql.ErrBlocked) {
 		if err = e.wait(); err == nil {
@@ -50,6 +54,23 @@ func (r *Replica) do(e effect) error {
 		<-pending.resultDue
 	}
 	return err
+}
+
+// doExempt runs SQL without a fault and without a check. It ignores a pause, because its caller may hold a mutex.
+func (r *Replica) doExempt(e effect) error {
+	for {
+		if !r.beginEffect() { // Check must not see a change while it runs
+			return errReplicaEnded
+		}
+		err := e.try()
+		<-r.host.sim.effectLock
+		if !errors.Is(err, simsql.ErrBlocked) {
+			return err
+		}
+		if err := e.wait(); err != nil {
+			return err
+		}
+	}
 }
 
 // tryEffect runs an effect once and, unless it is blocked, checks the invariant and records both results.

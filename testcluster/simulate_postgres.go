@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"net"
+	"time"
 
 	"github.com/semanode/sema/testcluster/internal/simsql"
 )
@@ -24,15 +26,42 @@ func (r *Replica) Postgres(d driver.Driver, dsn string) *sql.DB {
 	return db
 }
 
+// DialPostgres is like [Replica.Postgres], for a program that uses pgx 5 without package database/sql. Set it as the DialFunc
+// of the program's connections:
+//
+//	config.ConnConfig.DialFunc = r.DialPostgres
+//	pool, err := pgxpool.NewWithConfig(ctx, config)
+//
+// The program must close its pool before it returns. A batch or a CopyFrom counts as one statement, and a notification arrives
+// within 250 ms of virtual time. The test fails if the DSN requires TLS, if a pipeline has flush requests, or if a batch leaves
+// a transaction open.
+func (r *Replica) DialPostgres(_ context.Context, network, address string) (net.Conn, error) {
+	return r.host.sim.database.Dial(sqlProcess{r}, network, address)
+}
+
 // sqlProcess implements [simsql.Process].
 type sqlProcess struct{ *Replica }
 
 func (p sqlProcess) Life() context.Context           { return p.life }
 func (p sqlProcess) AwaitResume(ctx context.Context) { p.host.gate.Pass(ctx.Done()) }
+func (p sqlProcess) FollowsFault() bool              { return p.followsFault() }
 func (p sqlProcess) Record(text string)              { p.host.sim.record(&p.actor, "%s", text) }
 
 func (p sqlProcess) Do(e simsql.Effect) error {
-	return p.do(effect{what: e.Name, kind: e.Name, isBegin: e.IsBegin, try: e.Try, wait: e.Wait})
+	next := effect{what: e.Name, kind: e.Name, isBegin: e.IsBegin, try: e.Try, wait: e.Wait, suspendIdleLimit: e.SuspendIdleLimit}
+	if e.Exempt {
+		return p.doExempt(next)
+	}
+	return p.do(next)
+}
+
+func (p sqlProcess) ExtendFault(d time.Duration) {
+	s := p.host.sim
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if recovered := time.Now().Add(d + s.opts.TTL); recovered.After(p.recoveredAt) {
+		p.recoveredAt = recovered
+	}
 }
 
 func (p sqlProcess) CountResult(kind string, err error) {

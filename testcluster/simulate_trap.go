@@ -21,11 +21,11 @@ type pendingEffect struct {
 	markTried func()
 
 	// A fault sets these before it calls release.
-	paused    bool
-	delay     time.Duration // before the effect runs
-	late      bool          // during the pause, the name of an expired lock was granted again, and another replica worked
-	stale     bool          // the expired lock was also reclaimed, which a free permit or another reader does not require
-	resultDue chan struct{} // if not nil, the call returns only once it is closed
+	mayBeStale bool          // the replica was paused before the effect, or had another fault recently
+	delay      time.Duration // before the effect runs
+	late       bool          // during the pause, the name of an expired lock was granted again, and another replica worked
+	stale      bool          // the expired lock was also reclaimed, which a free permit or another reader does not require
+	resultDue  chan struct{} // if not nil, the call returns only once it is closed
 }
 
 // effectKind returns the name of an effect without its numbers and IDs.

@@ -158,6 +158,39 @@ func TestSimulateListsEffectsThatNeverSucceed(t *testing.T) {
 	}
 }
 
+// An effect that follows only a rejection is rejected too, which is no reason to fail.
+func TestRequireSuccessAllowsStaleErrorPath(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
+	t.Parallel()
+	var newest uint64
+	notes := 0
+	opts := smallSimulation()
+	opts.RequireSuccess = true
+	report, ok := simulate(t, opts, func(ctx context.Context, r *Replica) {
+		for wakeup.Sleep(ctx, 100*time.Millisecond) {
+			lock, err := r.Client.Lock(ctx, "shop", client.LockOptions{TTL: shopTTL})
+			if err != nil {
+				continue
+			}
+			checkToken := func() error {
+				if lock.Token() < newest {
+					return errors.New("stale token")
+				}
+				newest = lock.Token()
+				return nil
+			}
+			if r.Do("write", checkToken) != nil {
+				_ = r.Do("note the failure", func() error { notes++; return checkToken() })
+			}
+			_ = lock.Unlock(ctx)
+		}
+	})
+	if !ok || notes == 0 {
+		t.Errorf("passed = %v after %d notes:\n%s", ok, notes, report)
+	}
+}
+
 // This is the check that docs/guides/simulation.md shows.
 func TestCheckFindsDeadJob(t *testing.T) {
 	testutil.Slow(t)

@@ -31,9 +31,11 @@ import (
 
 const (
 	ledgerTTL    = 10 * time.Second
-	ledgerSchema = `DROP TABLE IF EXISTS ledger, sema_fence, sema_fence_holder;
+	ledgerSchema = `DROP TABLE IF EXISTS ledger, receipt, sema_fence, sema_fence_holder;
+		CREATE TABLE receipt (number bigint);
 		CREATE TABLE ledger (id int PRIMARY KEY, balance int, credits int, parent int REFERENCES ledger INITIALLY DEFERRED);
-		INSERT INTO ledger VALUES (0, 0, 0), (1, 0, 0);` + fence.HoldersSchema
+		INSERT INTO ledger VALUES (0, 0, 0), (1, 0, 0);` + fence.HoldersSchema + `;
+		INSERT INTO sema_fence VALUES ('superseded', 1e18)`
 	readLedger  = "SELECT balance FROM ledger WHERE id = $1"
 	writeLedger = "UPDATE ledger SET balance = $1, credits = credits + 1 WHERE id = $2"
 	brokenQuery = "SELECT missing FROM ledger"
@@ -43,12 +45,32 @@ const (
 
 var lockingBugs = []string{
 	"no check", "unchecked read", "unchecked write", "ignored check", "uncommitted read", "write after commit", "write on pool",
+	"read before check", "retry, lock context",
+}
+
+// exemptions has the functions that traits make exempt.
+var exemptions = map[string]string{
+	"exempt lookups":       "(*ledger).lookUp",
+	"exempt credit":        "(*ledger).credit",
+	"exempt prefix":        "(*ledger).look",
+	"exempt migration":     "nativeLedger.migrate",
+	"exempt errors":        "nativeLedger.provokeErrors",
+	"exempt blocker":       "nativeLedger.blockReceipts",
+	"exempt native credit": "nativeLedger.credit",
 }
 
 // traits are the libraries, idioms and bugs of one variant of the ledger.
 type traits []string
 
 func (t traits) has(trait string) bool { return slices.Contains(t, trait) }
+
+// ttl returns the TTL of the locks. Unlike ledgerTTL, the default exceeds the idle limit of the token check.
+func (t traits) ttl() time.Duration {
+	if t.has("default TTL") {
+		return 0
+	}
+	return ledgerTTL
+}
 
 // TestLedger simulates a service that reads a balance in one transaction, and writes it in another. See childVariable.
 func TestLedger(t *testing.T) {
@@ -77,20 +99,33 @@ func TestLedger(t *testing.T) {
 		testutil.Must(t, err)
 	}
 
-	opts := testcluster.SimulateOptions{TTL: ledgerTTL, Check: func() error { return checkLedger(t.Context(), admin, variant) }}
+	opts := testcluster.SimulateOptions{TTL: variant.ttl(), Check: func() error { return checkLedger(t.Context(), admin, variant) }}
 	opts.RequireSuccess = !strings.HasPrefix(variant[0], "broken") // broken SQL must fail without it
 	if !variant.has("embedded") {
 		opts.ClientsOnly = true
 		opts.Nodes = 1
 	}
-	var retries atomic.Int64
+	for _, trait := range variant {
+		if name, isExempt := exemptions[trait]; isExempt {
+			opts.Exempt = append(opts.Exempt, name)
+		}
+	}
+	counts := new(ledgerCounts)
 	testcluster.Simulate(t, opts, func(ctx context.Context, r *testcluster.Replica) {
-		l := &ledger{traits: variant, locks: r.Client, db: r.Postgres(d, dsn), retries: &retries}
+		l := &ledger{traits: variant, locks: r.Client, ledgerCounts: counts}
+		if variant.has("native") {
+			l.serveNative(ctx, r, dsn)
+			return
+		}
+		l.db = r.Postgres(d, dsn)
 		l.serve(ctx)
 	})
 
-	if variant.has("serializable") && retries.Load() == 0 {
+	if variant.has("serializable") && counts.retries.Load() == 0 {
 		t.Error("no transaction was retried")
+	}
+	if credits := number(t, admin, "SELECT sum(credits) FROM ledger"); variant.has("listen") && counts.notifications.Load() < int64(credits) {
+		t.Errorf("three listeners got %d notifications for %d credits", counts.notifications.Load(), credits)
 	}
 	testutil.Until(t, sessionsEnd, func() bool {
 		return number(t, admin, "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND usename = user") == 1
@@ -109,6 +144,16 @@ func checkLedger(ctx context.Context, admin *sql.DB, variant traits) error {
 	if balance != credits {
 		return fmt.Errorf("the balance is %d after %d credits", balance, credits)
 	}
+	if !variant.has("retry") {
+		return nil
+	}
+	var repeated int
+	if err := admin.QueryRowContext(ctx, "SELECT count(*) - count(DISTINCT number) FROM receipt").Scan(&repeated); err != nil {
+		return err
+	}
+	if repeated > 0 {
+		return fmt.Errorf("the balance includes %d repeated orders", repeated)
+	}
 	return nil
 }
 
@@ -120,18 +165,23 @@ func (d basicDriver) Open(dsn string) (driver.Conn, error) {
 	return struct{ driver.Conn }{conn}, err
 }
 
+// ledgerCounts is shared by all replicas.
+type ledgerCounts struct {
+	orders, retries, notifications atomic.Int64
+}
+
 // ledger is one replica of the service.
 type ledger struct {
 	traits
-	locks   *client.Client
-	db      *sql.DB
-	orm     *gorm.DB
-	update  *sql.Stmt
-	retries *atomic.Int64
+	*ledgerCounts
+	locks  *client.Client
+	db     *sql.DB
+	orm    *gorm.DB
+	update *sql.Stmt
+	cache  sync.Mutex
 }
 
 func (l *ledger) serve(ctx context.Context) {
-	workers := 1
 	var err error
 	switch {
 	case l.has("GORM"):
@@ -142,36 +192,61 @@ func (l *ledger) serve(ctx context.Context) {
 		_, err = l.db.ExecContext(ctx, "BEGIN")
 	case l.has("one connection"):
 		l.db.SetMaxOpenConns(1)
-		workers = 2
 	}
-	if err != nil {
-		return
+	if err == nil {
+		l.takeOrders(ctx, l.credit)
+	}
+}
+
+func (l *ledger) takeOrders(ctx context.Context, credit func(ctx context.Context, order int64) error) {
+	workers := 1
+	if l.has("one connection") || l.has("mutex") {
+		workers = 2
 	}
 	var running sync.WaitGroup
 	for range workers {
 		running.Go(func() {
 			const period = 2 * time.Second // the workers start together, so that their transactions overlap
 			for wakeup.Sleep(ctx, time.Until(time.Now().Truncate(period).Add(period))) {
-				_ = l.credit(ctx)
+				if l.has("mutex") {
+					l.lookUp(ctx)
+				}
+				order := l.orders.Add(1)
+				err := credit(ctx, order)
+				// This is a bug only if an error can follow a commit.
+				for err != nil && l.has("retry") && wakeup.Sleep(ctx, time.Second) {
+					err = credit(ctx, order)
+				}
 			}
 		})
 	}
 	running.Wait()
 }
 
+// lookUp runs a statement and a transaction under a mutex.
+func (l *ledger) lookUp(ctx context.Context) {
+	l.cache.Lock()
+	defer l.cache.Unlock()
+	_, _ = l.db.ExecContext(ctx, "SELECT token FROM sema_fence")
+	if tx, err := l.db.BeginTx(ctx, nil); err == nil {
+		_, _ = tx.ExecContext(ctx, "SELECT count(*) FROM ledger")
+		_ = tx.Rollback()
+	}
+}
+
 func (l *ledger) lockAccount(ctx context.Context) (lock *client.Lock, id int, err error) {
 	if !l.has("several holders") {
 		id = rand.IntN(2)
-		lock, err = l.locks.Lock(ctx, fmt.Sprint("ledger/", id), client.LockOptions{TTL: ledgerTTL})
+		lock, err = l.locks.Lock(ctx, fmt.Sprint("ledger/", id), client.LockOptions{TTL: l.ttl()})
 		return lock, id, err
 	}
-	if lock, err = l.locks.Lock(ctx, "ledger", client.LockOptions{TTL: ledgerTTL, Permits: 2}); err != nil {
+	if lock, err = l.locks.Lock(ctx, "ledger", client.LockOptions{TTL: l.ttl(), Permits: 2}); err != nil {
 		return nil, 0, err
 	}
 	return lock, lock.Slots()[0] % 2, nil
 }
 
-func (l *ledger) credit(ctx context.Context) error {
+func (l *ledger) credit(ctx context.Context, order int64) (err error) {
 	lock, id, err := l.lockAccount(ctx)
 	if err != nil {
 		return err
@@ -182,6 +257,14 @@ func (l *ledger) credit(ctx context.Context) error {
 		return l.creditWithGORM(ctx, lock, id)
 	case l.has("sqlx"):
 		return l.creditWithSqlx(ctx, lock, id)
+	case l.has("read before check"):
+		return l.creditAfterEarlyRead(ctx, lock, id)
+	case l.has("error path"):
+		defer func() {
+			if err != nil {
+				_ = l.transact(ctx, lock, "note", func(*sql.Tx) error { return nil })
+			}
+		}()
 	case l.has("lock context"):
 		ctx = lock.Context()
 	case l.has("no rollback"):
@@ -199,7 +282,7 @@ func (l *ledger) credit(ctx context.Context) error {
 	}
 	time.Sleep(200 * time.Millisecond)
 	for {
-		err = l.transact(ctx, lock, "write", func(tx *sql.Tx) error { return l.write(ctx, tx, id, balance+1) })
+		err = l.transact(ctx, lock, "write", func(tx *sql.Tx) error { return l.write(ctx, tx, id, balance+1, order) })
 		if !isSerializationFailure(err) {
 			break
 		}
@@ -253,13 +336,15 @@ func (l *ledger) checkToken(ctx context.Context, tx *sql.Tx, lock *client.Lock, 
 	switch {
 	case l.has("no check"), l.has("unchecked " + step):
 		return nil
+	case l.has("stale " + step):
+		return fence.Advance(ctx, tx, "superseded", lock.Token())
 	case l.has("several holders"):
 		return fence.Enter(ctx, tx, lock.Name(), lock.Fence())
 	}
 	return fence.AdvanceLock(ctx, tx, lock.Info())
 }
 
-func (l *ledger) write(ctx context.Context, tx *sql.Tx, id, balance int) (err error) {
+func (l *ledger) write(ctx context.Context, tx *sql.Tx, id, balance int, order int64) (err error) {
 	ignoreErrors := func(queries ...string) {
 		for _, query := range queries {
 			_, _ = tx.ExecContext(ctx, query)
@@ -269,6 +354,8 @@ func (l *ledger) write(ctx context.Context, tx *sql.Tx, id, balance int) (err er
 	case l.has("savepoints"):
 		ignoreErrors("SAVEPOINT own", fmt.Sprint("UPDATE ledger SET credits = -1 WHERE id = ", id),
 			fmt.Sprintf("INSERT INTO ledger VALUES (%d)", id), "ROLLBACK TO own", "RELEASE own")
+	case l.has("retry"):
+		ignoreErrors(fmt.Sprintf("INSERT INTO receipt VALUES (%d)", order))
 	case l.has("serializable"):
 		ignoreErrors("SELECT sum(balance) FROM ledger")
 	case l.has("deadlock"):
@@ -297,6 +384,25 @@ func (l *ledger) write(ctx context.Context, tx *sql.Tx, id, balance int) (err er
 		_, err = tx.ExecContext(ctx, writeLedger, balance, id)
 	}
 	return err
+}
+
+func (l *ledger) creditAfterEarlyRead(ctx context.Context, lock *client.Lock, id int) error {
+	tx, err := l.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	var balance int
+	if err := tx.QueryRowContext(ctx, readLedger, id).Scan(&balance); err != nil {
+		return err
+	}
+	if err := fence.AdvanceLock(ctx, tx, lock.Info()); err != nil {
+		return err
+	}
+	if _, err := tx.ExecContext(ctx, writeLedger, balance+1, id); err != nil {
+		return err
+	}
+	return tx.Commit()
 }
 
 func (l *ledger) creditWithGORM(ctx context.Context, lock *client.Lock, id int) error {

@@ -44,7 +44,12 @@ func wantPass(t *testing.T, dsn, variant string) {
 
 func wantFailure(t *testing.T, variant, pattern string) {
 	t.Helper()
-	output, passed := simulateLedger(t, openEmpty(t).dsn, variant)
+	wantFailureAt(t, openEmpty(t).dsn, variant, pattern)
+}
+
+func wantFailureAt(t *testing.T, dsn, variant, pattern string) {
+	t.Helper()
+	output, passed := simulateLedger(t, dsn, variant)
 	if passed || !regexp.MustCompile(pattern).MatchString(output) {
 		t.Errorf("want a failure that matches %q, got:\n%s", pattern, output)
 	}
@@ -62,13 +67,24 @@ func TestSimulateFindsMissingTokenCheck(t *testing.T) {
 func TestSimulateDetectionRates(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	const runs = 10
+	wantDetection(t, lockingBugs, "", 10)
+}
+
+func TestSimulateDetectionRatesAtDefaultTTL(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	wantDetection(t, lockingBugs, ", default TTL", 10)
+}
+
+// wantDetection simulates each bug several times, with further traits.
+func wantDetection(t *testing.T, bugs []string, moreTraits string, runs int) {
+	t.Helper()
 	dsn := openEmpty(t).dsn
 	total := 0
-	for _, bug := range lockingBugs {
+	for _, bug := range bugs {
 		found := 0
 		for range runs {
-			if output, _ := simulateLedger(t, dsn, bug); strings.Contains(output, "Check failed: the balance") {
+			if output, _ := simulateLedger(t, dsn, bug+moreTraits); strings.Contains(output, "Check failed: the balance") {
 				found++
 			}
 		}
@@ -78,7 +94,7 @@ func TestSimulateDetectionRates(t *testing.T) {
 		}
 		total += found
 	}
-	if want := len(lockingBugs) * runs * 9 / 10; total < want {
+	if want := len(bugs) * runs * 9 / 10; total < want {
 		t.Errorf("%d runs found their bug, want %d", total, want)
 	}
 }
@@ -88,12 +104,24 @@ func TestSimulatePassesCorrectPrograms(t *testing.T) {
 	t.Parallel()
 	for _, variant := range []string{
 		"lib/pq, lock context", "GORM", "sqlx, lib/pq", "prepared, savepoints", "prepared, savepoints, lib/pq", "one connection",
-		"serializable", "several holders", "no rollback", "embedded",
+		"serializable", "several holders", "no rollback", "embedded", "default TTL", "default TTL, lib/pq", "retry",
+		"retry, lock context, lib/pq", "error path", "error path, default TTL",
 	} {
 		t.Run(variant, func(t *testing.T) {
 			t.Parallel()
 			wantPass(t, openEmpty(t).dsn, variant)
 		})
+	}
+}
+
+func TestSimulateListsExemptSQL(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	output, passed := simulateLedger(t, openEmpty(t).dsn, "mutex, exempt lookups, exempt prefix")
+	listed := regexp.MustCompile(`not tested, because "\(\*ledger\).lookUp" is exempt:\n(\s+SELECT at ledger_test.go.*\n){2}` +
+		`\s+no SQL was exempt through "\(\*ledger\).look"`)
+	if !passed || !listed.MatchString(output) {
+		t.Errorf("want a pass that lists two exempt statements, got:\n%s", output)
 	}
 }
 
@@ -115,23 +143,28 @@ func TestSimulateNamesCauses(t *testing.T) {
 	t.Parallel()
 	const lostUpdate = `(?s)Check failed: the balance.*(of|from) ledger_test.go:\d+ from :\d+`
 	for variant, pattern := range map[string]string{
-		"no check, GORM":             lostUpdate,
-		"no check, sqlx, lib/pq":     lostUpdate,
-		"no check, prepared":         lostUpdate,
-		"no check, several holders":  lostUpdate,
-		"no check, lock context":     lostUpdate,
-		"broken first statement":     `broken SQL: "SELECT at ledger_test.go.*"missing" does not exist`,
-		"broken last statement":      `broken SQL: "SELECT at ledger_test.go.*"missing" does not exist`,
-		"broken optional statement":  `broken SQL: "SELECT at ledger_test.go.*"missing" does not exist`,
-		"broken commit":              `broken SQL: "COMMIT of ledger_test.go.*foreign key`,
-		"failing write":              `(?s)inconclusive.*never succeeded:\s+"COMMIT of.*rolled the transaction back`,
-		"idle write":                 `(?s)inconclusive.*never succeeded:\s+"COMMIT of`,
-		"wrong DSN":                  `(?s)cannot connect: .*"missing" does not exist.*check the DSN`,
-		"wrong driver":               "unsuitable driver",
-		"BEGIN statement":            "use BeginTx",
-		"deadlock":                   `deadlock in the database.*\n.*waits in "SELECT at ledger_test.go`,
-		"blocking Check":             "stalled on SimulateOptions.Check",
-		"Check without a connection": "stalled on SimulateOptions.Check",
+		"no check, GORM":                  lostUpdate,
+		"no check, sqlx, lib/pq":          lostUpdate,
+		"no check, prepared":              lostUpdate,
+		"no check, several holders":       lostUpdate,
+		"no check, lock context":          lostUpdate,
+		"broken first statement":          `broken SQL: "SELECT at ledger_test.go.*"missing" does not exist`,
+		"broken last statement":           `broken SQL: "SELECT at ledger_test.go.*"missing" does not exist`,
+		"broken optional statement":       `broken SQL: "SELECT at ledger_test.go.*"missing" does not exist`,
+		"broken commit":                   `broken SQL: "COMMIT of ledger_test.go.*foreign key`,
+		"failing write":                   `(?s)inconclusive.*never succeeded:\s+"COMMIT of.*rolled the transaction back`,
+		"idle write":                      `(?s)inconclusive.*never succeeded:\s+"COMMIT of`,
+		"stale write":                     `(?s)inconclusive.*never succeeded:\s+"COMMIT of.*rolled the transaction back`,
+		"exempt credit":                   `"\(\*ledger\).credit" includes the token check in "INSERT at ledger_test.go`,
+		"mutex":                           `(?s)stalled on a mutex.*SimulateOptions.Exempt. A fenced transaction cannot be exempt`,
+		"mutex, exempt prefix":            "stalled on a mutex",
+		"no check, mutex, exempt lookups": lostUpdate,
+		"wrong DSN":                       `(?s)cannot connect: .*"missing" does not exist.*check the DSN`,
+		"wrong driver":                    "unsuitable driver",
+		"BEGIN statement":                 "use BeginTx",
+		"deadlock":                        `deadlock in the database.*\n.*waits in "SELECT at ledger_test.go`,
+		"blocking Check":                  "stalled on SimulateOptions.Check",
+		"Check without a connection":      "stalled on SimulateOptions.Check",
 	} {
 		t.Run(variant, func(t *testing.T) {
 			t.Parallel()

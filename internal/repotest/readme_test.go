@@ -19,6 +19,7 @@ func TestReadmePrograms(t *testing.T) {
 		{"README.md", "examples/faults_test.go", "func TestDeposits("},
 		{"docs/guides/simulation.md", "examples/faults_test.go", "func (s fakeStore) transact("},
 		{"docs/guides/simulation.md", "fence/postgrestest/simulate_guide_test.go", "import ("},
+		{"docs/guides/simulation.md", "fence/postgrestest/simulate_pgx_guide_test.go", "import ("},
 
 		{"docs/guides/embedding.md", "examples/three-nodes/main.go", "package main"},
 		{"docs/guides/recipes.md", "examples/leader/main.go", "func campaign("},

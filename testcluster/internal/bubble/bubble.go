@@ -45,7 +45,7 @@ type Program struct {
 // too. If goroutines outlive the test, RunProgram returns their stacks instead of panicking. They stay blocked forever.
 func RunProgram(t *testing.T, program Program, test func(t *testing.T)) (leaked []string) {
 	t.Helper()
-	w := watcher{ioAdvice: `Use Replica.Postgres or fakes without I/O, create channels in the program, or use "semanode chaos"`, program: &program}
+	w := watcher{ioAdvice: `Use Replica.Postgres, Replica.DialPostgres or fakes without I/O, create channels in the program, or use "semanode chaos"`, program: &program}
 	defer func() {
 		p := recover()
 		if p == nil {
@@ -164,6 +164,10 @@ func (w *watcher) exit(name, cause, stack string) {
 	os.Exit(1)
 }
 
+const mutexStall = "a mutex whose holder is sleeping or paused.\n" +
+	"    Do not hold a mutex around Do, a timer or a call of the client. If it guards SQL, name that function in\n" +
+	"    SimulateOptions.Exempt. A fenced transaction cannot be exempt, so move it out of the mutex"
+
 // diagnose returns the cause of a stall with its remedy, and the stack of the waiting goroutine, or "" if it finds none.
 func (w *watcher) diagnose(stopped bool) (cause, stack string) {
 	if cause, stack := findExternalWait(allStacks(), w.id.Load()); cause != "" {
@@ -175,7 +179,7 @@ func (w *watcher) diagnose(stopped bool) (cause, stack string) {
 	}
 	if w.program != nil && stopped {
 		if stack := findMutexWait(w.stacks()); stack != "" {
-			return "a mutex whose holder is sleeping or paused.\n    Do not hold a mutex around Do, a timer or a call of the client", stack
+			return mutexStall, stack
 		}
 	}
 	return "", ""

@@ -16,14 +16,56 @@ type sourceLine struct {
 	line int
 }
 
-// callSite returns the program's source lines on the stack, innermost first, as in "db.go:12 from :40 from main.go:7".
-func callSite() string {
-	var callers [64]uintptr
-	frames := runtime.CallersFrames(callers[:runtime.Callers(1, callers[:])])
-	var own, dependencies []sourceLine
-	for more := true; more && len(own) < maxLines; {
+// A site is the origin of a statement in the program.
+type site struct {
+	lines    string // the program's source lines, innermost first, as in "db.go:12 from :40 from main.go:7"
+	exemptBy string // the element of Database.Exempt that names a function on the stack, or ""
+}
+
+func (s site) isExempt() bool { return s.exemptBy != "" }
+
+// callSite returns the site of its caller.
+func (db *Database) callSite() site {
+	frames := stack()
+	return site{lines: programLines(frames), exemptBy: findName(frames, db.Exempt)}
+}
+
+// stack returns the frames of the calling goroutine, innermost first.
+func stack() []runtime.Frame {
+	callers := make([]uintptr, 64)
+	n := runtime.Callers(1, callers)
+	for n == len(callers) {
+		callers = make([]uintptr, 2*n)
+		n = runtime.Callers(1, callers)
+	}
+	all := make([]runtime.Frame, 0, n)
+	frames := runtime.CallersFrames(callers[:n])
+	for more := true; more; {
 		var f runtime.Frame
 		f, more = frames.Next()
+		all = append(all, f)
+	}
+	return all
+}
+
+// findName returns the first of names that matches the function of a frame, or "".
+func findName(frames []runtime.Frame, names []string) string {
+	for _, name := range names {
+		matches := func(f runtime.Frame) bool { return !isInfrastructure(f) && matchesName(f.Function, name) }
+		if slices.ContainsFunc(frames, matches) {
+			return name
+		}
+	}
+	return ""
+}
+
+// programLines describes the program's own frames.
+func programLines(frames []runtime.Frame) string {
+	var own, dependencies []sourceLine
+	for _, f := range frames {
+		if len(own) == maxLines {
+			break
+		}
 		if isInfrastructure(f) {
 			continue
 		}
@@ -54,7 +96,7 @@ func describe(lines []sourceLine) string {
 // infrastructure has the prefixes of functions whose files can look like the program's, because they are in the standard
 // library or in a local copy of Sema.
 var infrastructure = []string{
-	"database/sql.", "net/http.", "runtime.", "sync.",
+	"bufio.", "database/sql.", "io.", "net/http.", "runtime.", "sync.",
 	"github.com/semanode/sema.",
 	"github.com/semanode/sema/fence.",
 	"github.com/semanode/sema/testcluster.",

@@ -4,18 +4,19 @@
 // therefore has a lock timeout of 1 ms, and a blocked statement is undone and tried again after a virtual sleep. The server
 // then sees neither deadlocks nor long idle times, so this package detects both itself.
 //
+// A program connects in one of two ways. [Database.Open] wraps a driver for package database/sql. [Database.Dial] gives a
+// driver a connection on which this package reads PostgreSQL's protocol. Both use the same conn, statement and transaction.
+//
 // Package database/sql holds mutexes while it calls a driver, and a goroutine that waits for a mutex stops virtual time.
 // It waits for them when a transaction's context is done, so every sleep of a statement must end with that context.
 package simsql
 
 import (
 	"context"
-	"database/sql"
-	"database/sql/driver"
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // A Process is a simulated process that uses the database. Its methods must be safe for concurrent use.
@@ -24,6 +25,10 @@ type Process interface {
 	Life() context.Context
 	// AwaitResume returns when the process is not paused, or ctx is done.
 	AwaitResume(ctx context.Context)
+	// FollowsFault reports whether a fault may have cost the process its locks recently.
+	FollowsFault() bool
+	// ExtendFault reports that the process is about to wait for d, probably because of another one's fault.
+	ExtendFault(d time.Duration)
 	// Do runs an effect, and may inject a fault around it.
 	Do(Effect) error
 	// Record adds an event to the timeline.
@@ -38,6 +43,10 @@ type Process interface {
 type Effect struct {
 	Name    string
 	IsBegin bool
+	// Exempt means that the effect must run at once, even during a pause, and that it counts for nothing.
+	Exempt bool
+	// SuspendIdleLimit keeps the transaction of a COMMIT open until Try is called. It is nil for other effects.
+	SuspendIdleLimit func()
 	// Try makes one attempt. After [ErrBlocked], the caller must let other effects run, call Wait, and try again.
 	Try  func() error
 	Wait func() error
@@ -48,93 +57,20 @@ var ErrBlocked = errors.New("the statement is blocked by another session")
 
 // Database has the connections of all processes of one simulation. The zero value is ready for use.
 type Database struct {
+	// Exempt names the functions whose SQL takes no virtual time and gets no faults; see matchesName. It must not change
+	// after the first connection.
+	Exempt []string
+
 	requests atomic.Int64
 
 	// mu guards these fields and the state of all connections. It is held during requests, but never during a sleep.
-	mu           sync.Mutex
-	transactions []*transaction   // the open ones
-	statements   map[string]error // see recordResult
+	mu             sync.Mutex
+	transactions   []*transaction             // the open ones
+	statements     map[string]error           // see recordResult
+	exempted       map[string]map[string]bool // by element of Exempt, the names of its statements
+	wires          map[string]*wire           // by the key of their session
+	connectFailure *wire                      // the latest attempt to connect, if that has failed
 }
 
 // Requests returns a number that grows with each request to the server. It does not block.
 func (db *Database) Requests() int64 { return db.requests.Load() }
-
-// Open returns a pool for a process. Its connections are closed when the process ends.
-func (db *Database) Open(p Process, d driver.Driver, dsn string) *sql.DB {
-	return sql.OpenDB(connector{db: db, process: p, driver: d, dsn: dsn})
-}
-
-type connector struct {
-	db      *Database
-	process Process
-	driver  driver.Driver
-	dsn     string
-}
-
-func (c connector) Driver() driver.Driver { return c.driver }
-
-// Connect fails the simulation on an error, which the program would take for the result of a fault.
-func (c connector) Connect(context.Context) (driver.Conn, error) {
-	life := c.process.Life()
-	if life.Err() != nil {
-		return nil, context.Cause(life)
-	}
-	c.db.requests.Add(1)
-	session, err := c.openSession()
-	if err != nil {
-		err = fmt.Errorf("testcluster: Replica.Postgres: %w", err)
-		c.process.Fail(err)
-		return nil, err
-	}
-	conn := &conn{db: c.db, process: c.process, session: session}
-	conn.stopWatching = context.AfterFunc(life, func() { conn.terminate(context.Cause(life)) })
-	return conn, nil
-}
-
-// session is a connection of the real driver. Its methods get no cancelable context, because a request that is in flight
-// arrives even if its caller gives up.
-type session interface {
-	driver.Conn
-	driver.ConnBeginTx
-	driver.ExecerContext
-	driver.QueryerContext
-}
-
-func (c connector) openSession() (session, error) {
-	if c.driver == nil {
-		return nil, unsuitableDriver(errors.New("it is nil"))
-	}
-	raw, err := c.driver.Open(c.dsn)
-	if err != nil {
-		return nil, fmt.Errorf("cannot connect: %w: check the DSN, and that the server is running", err)
-	}
-	s, err := configure(raw)
-	if err != nil {
-		return nil, errors.Join(unsuitableDriver(err), raw.Close())
-	}
-	return s, nil
-}
-
-// configure sets the lock timeout, and checks that its errors can be recognized.
-func configure(raw driver.Conn) (session, error) {
-	s, ok := raw.(session)
-	if !ok {
-		return nil, fmt.Errorf("%T lacks BeginTx, ExecContext or QueryContext", raw)
-	}
-	if err := exec(s, "SET lock_timeout = 1"); err != nil {
-		return nil, fmt.Errorf("cannot set lock_timeout: %w", err)
-	}
-	if sqlState(exec(s, "SELECT 1/0")) != divisionByZero {
-		return nil, errors.New("its errors have no SQLState method")
-	}
-	return s, nil
-}
-
-func unsuitableDriver(cause error) error {
-	return fmt.Errorf("unsuitable driver: %w: use a current version of github.com/jackc/pgx/v5/stdlib or github.com/lib/pq", cause)
-}
-
-func exec(s session, query string) error {
-	_, err := s.ExecContext(context.Background(), query, nil)
-	return err
-}

@@ -27,7 +27,7 @@ func (db *Database) checkDeadlock(tx *transaction) {
 		if !other.stuck {
 			return
 		}
-		waits = append(waits, fmt.Sprintf("the transaction of %s waits in %q", other.site, other.blocked.name))
+		waits = append(waits, fmt.Sprintf("the transaction of %s waits in %q", other.lines, other.blocked.name))
 	}
 	tx.conn.process.Fail(fmt.Errorf("deadlock in the database: lock rows in the same order everywhere, "+
 		"and keep no transaction open outside the replicas\n  %s", strings.Join(waits, "\n  ")))

@@ -31,14 +31,20 @@ var expectedStates = []string{
 	"42P07", // duplicate_table
 }
 
+// codedError is an error from the server.
+type codedError interface{ SQLState() string }
+
 // sqlState returns the code of an error from the server, and "" for any other.
 func sqlState(err error) string {
-	var coded interface{ SQLState() string }
+	var coded codedError
 	if errors.As(err, &coded) {
 		return coded.SQLState()
 	}
 	return ""
 }
+
+// preparedSuffix distinguishes the preparation of a statement from its execution. It is not part of the reported name.
+const preparedSuffix = "\nprepared"
 
 var literals = regexp.MustCompile(`'[^']*'|\$?\b\d+\b`)
 

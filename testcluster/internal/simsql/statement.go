@@ -22,6 +22,7 @@ const (
 
 // statement is one execution of a statement, with all its tries.
 type statement struct {
+	site
 	conn        *conn
 	query       string // without leading comments
 	name        string // its first word and its call site
@@ -33,8 +34,7 @@ type statement struct {
 var (
 	leadingComments = regexp.MustCompile(`^(?:\s|--.*|/\*(?s:.*?)\*/)*`)
 	firstWord       = regexp.MustCompile(`[[:alpha:]]+`)
-	// unsupported matches the statements that put a session into a state in which others cannot be tried again.
-	unsupported = regexp.MustCompile(`(?is)^(?:(?:BEGIN|START\s+TRANSACTION)\b[^;]*;?\s*$|COPY\b.*\bSTDIN\b)`)
+	isBegin         = regexp.MustCompile(`(?i)^(?:BEGIN|START\s+TRANSACTION)\b[^;]*;?\s*$`).MatchString
 	// isSetting matches SET statements, some of which fail after a savepoint. Only SET CONSTRAINTS can block.
 	isSetting     = regexp.MustCompile(`(?i)^SET\b[^;]*(?:;\s*SET\b[^;]*)*;?\s*$`).MatchString
 	isConstraints = regexp.MustCompile(`(?i)\bSET\s+CONSTRAINTS\b`).MatchString
@@ -44,26 +44,32 @@ var (
 func newStatement(c *conn, query string, send func() error) *statement {
 	query = query[len(leadingComments.FindString(query)):]
 	verb := strings.ToUpper(firstWord.FindString(query))
-	return &statement{conn: c, query: query, name: verb + " at " + callSite(), send: send}
+	s := &statement{site: c.db.callSite(), conn: c, query: query, send: send}
+	s.name = verb + " at " + s.lines
+	if tx := c.tx.Load(); tx != nil && tx.isExempt() {
+		s.exemptBy = tx.exemptBy
+	}
+	return s
 }
 
 func (s *statement) run(ctx context.Context) error {
 	c := s.conn
-	if unsupported.MatchString(s.query) {
-		err := fmt.Errorf("testcluster: Replica.Postgres does not support the %s: use BeginTx instead of BEGIN, and INSERT instead of COPY", s.name)
-		c.process.Fail(err)
-		return err
+	if s.isExempt() && !s.prepareOnly {
+		if err := c.admitExempt(s); err != nil {
+			return err
+		}
 	}
-	switch {
-	case c.tx != nil:
-		return c.tx.run(ctx, s)
-	case s.prepareOnly:
+	if tx := c.tx.Load(); tx != nil {
+		return tx.run(ctx, s)
+	}
+	if s.prepareOnly {
 		return s.retry(ctx, s.try)
 	}
 	return c.process.Do(Effect{
-		Name: s.name,
-		Try:  func() error { return c.request(s.try) },
-		Wait: func() error { return s.wait(ctx) },
+		Name:   s.name,
+		Exempt: s.isExempt(),
+		Try:    func() error { return c.request(s.try) },
+		Wait:   func() error { return s.wait(ctx) },
 	})
 }
 
@@ -85,9 +91,11 @@ func (s *statement) try() error {
 	if sqlState(err) == lockNotAvailable {
 		return ErrBlocked
 	}
-	if err != nil || !s.prepareOnly {
-		s.conn.db.recordResult(s.name, s.query, err)
+	name := s.name
+	if s.prepareOnly { // its success must not hide the errors of the execution
+		name += preparedSuffix
 	}
+	s.conn.db.recordResult(name, s.query, err)
 	return err
 }
 
@@ -97,6 +105,9 @@ func (s *statement) wait(ctx context.Context) error {
 		s.conn.process.Record(fmt.Sprintf("waits for a database lock in %q", s.name))
 	}
 	s.pause = min(max(2*s.pause, minRetryPause), maxRetryPause)
+	if s.pause == maxRetryPause { // so long a wait is almost always for a paused transaction
+		s.conn.process.ExtendFault(s.pause)
+	}
 	return s.sleep(ctx, s.pause)
 }
 

@@ -3,7 +3,6 @@ package simsql
 import (
 	"cmp"
 	"context"
-	"database/sql/driver"
 	"errors"
 	"fmt"
 	"slices"
@@ -18,13 +17,12 @@ const idleSetting = "idle_in_transaction_session_timeout"
 
 var errRolledBack = errors.New("the program rolled the transaction back: log its error, or commit it even if it only reads")
 
-// transaction implements [driver.Tx].
+// transaction is a transaction of the program.
 type transaction struct {
-	conn  *conn
-	inner driver.Tx
-	ctx   context.Context // of BeginTx
-	site  string
-	// shouldCommit is false if the transaction is read-only, or a fault has delayed its start.
+	site
+	conn *conn
+	ctx  context.Context // ends the waits of its statements
+	// shouldCommit is false if the transaction is read-only or exempt, or if a fault may have made its token stale.
 	shouldCommit bool
 
 	// Guarded by db.mu.
@@ -34,50 +32,61 @@ type transaction struct {
 	stuck       bool        // see checkDeadlock
 }
 
-func (c *conn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx, error) {
-	tx := &transaction{conn: c, ctx: ctx, site: callSite()}
+// begin starts a transaction. Like commit and rollback, it calls send with db.mu held, to make the request.
+func (c *conn) begin(ctx context.Context, readOnly bool, send func() error) (*transaction, error) {
+	tx := &transaction{site: c.db.callSite(), conn: c, ctx: ctx}
+	name := "BEGIN at " + tx.lines
 	called := time.Now()
-	begin := func() (err error) {
-		tx.inner, err = c.session.BeginTx(context.Background(), opts)
-		c.db.recordResult("BEGIN at "+tx.site, "", err)
+	followsFault := c.process.FollowsFault()
+	begin := func() error {
+		err := send()
+		c.db.recordResult(name, "", err)
 		if err == nil {
 			c.db.transactions = append(c.db.transactions, tx)
 		}
 		return err
 	}
-	err := c.process.Do(Effect{Name: "BEGIN at " + tx.site, IsBegin: true, Try: func() error { return c.request(begin) }})
+	err := c.process.Do(Effect{Name: name, IsBegin: true, Exempt: tx.isExempt(), Try: func() error { return c.request(begin) }})
 	if err != nil {
 		return nil, err
 	}
-	tx.shouldCommit = !opts.ReadOnly && time.Since(called) == 0
-	c.tx = tx
+	delayed := time.Since(called) > 0
+	tx.shouldCommit = !readOnly && !tx.isExempt() && !followsFault && !delayed
+	c.tx.Store(tx)
 	return tx, nil
 }
 
-func (tx *transaction) commitName() string { return "COMMIT of " + tx.site }
+func (tx *transaction) commitName() string { return "COMMIT of " + tx.lines }
 
-func (tx *transaction) Commit() error {
+func (tx *transaction) commit(send func() error) error {
 	c := tx.conn
-	c.tx = nil
+	c.tx.Store(nil)
 	commit := func() error {
 		c.db.removeTransaction(c)
-		err := tx.inner.Commit()
+		err := send()
 		failedEarlier := err != nil && sqlState(err) == "" // the driver reports a rollback
 		if !failedEarlier {
 			c.db.recordResult(tx.commitName(), "", err)
 		}
 		return err
 	}
-	return c.process.Do(Effect{Name: tx.commitName(), Try: func() error { return c.request(commit) }})
+	return c.process.Do(Effect{
+		Name:             tx.commitName(),
+		Exempt:           tx.isExempt(),
+		SuspendIdleLimit: tx.suspendIdleLimit,
+		Try:              func() error { return c.request(commit) },
+	})
 }
 
-func (tx *transaction) Rollback() error {
+func (tx *transaction) rollback(send func() error) error {
 	c := tx.conn
-	c.tx = nil
+	c.tx.Store(nil)
 	err := c.request(func() error {
 		c.db.removeTransaction(c)
-		c.process.Record("rolls back the transaction of " + tx.site)
-		return tx.inner.Rollback()
+		if !tx.isExempt() {
+			c.process.Record("rolls back the transaction of " + tx.lines)
+		}
+		return send()
 	})
 	killed := c.process.Life().Err() != nil
 	if tx.shouldCommit && !killed {
@@ -86,17 +95,17 @@ func (tx *transaction) Rollback() error {
 	return err
 }
 
-// removeTransaction forgets and returns the open transaction of c, or returns nil if it has none. db.mu must be held.
-func (db *Database) removeTransaction(c *conn) *transaction {
+// removeTransaction forgets the open transaction of c, and reports whether it had one. db.mu must be held.
+func (db *Database) removeTransaction(c *conn) bool {
 	i := slices.IndexFunc(db.transactions, func(tx *transaction) bool { return tx.conn == c })
 	if i < 0 {
-		return nil
+		return false
 	}
 	tx := db.transactions[i]
 	db.transactions = slices.Delete(db.transactions, i, i+1)
 	db.unblock(tx)
 	tx.stopIdleTimer()
-	return tx
+	return true
 }
 
 // run runs a statement in the transaction.
@@ -104,7 +113,7 @@ func (tx *transaction) run(ctx context.Context, s *statement) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(tx.ctx, cancel)()
-	if !s.prepareOnly {
+	if !s.prepareOnly && !s.isExempt() {
 		if err := s.sleep(ctx, Latency); err != nil {
 			return err
 		}
@@ -128,7 +137,7 @@ func (tx *transaction) try(s *statement) error {
 	}
 	if err == nil && strings.Contains(s.query, idleSetting) {
 		tx.idleLimited = true
-		err = exec(c.session, "SET LOCAL "+idleSetting+" = 0") // the server would measure real time
+		err = c.session.exec("SET LOCAL " + idleSetting + " = 0") // the server would measure real time
 	}
 	if tx.idleLimited {
 		tx.startIdleTimer()
@@ -143,7 +152,7 @@ func (tx *transaction) tryAfterSavepoint(s *statement) error {
 		return s.try()
 	}
 	session := tx.conn.session
-	err := exec(session, "SAVEPOINT sema_simulate; SET LOCAL lock_timeout = 1")
+	err := session.exec("SAVEPOINT sema_simulate", "SET LOCAL lock_timeout = 1")
 	aborted := sqlState(err) == inFailedTransaction // the statement may still roll back to the program's savepoint
 	if err != nil && !aborted {
 		return err
@@ -151,7 +160,7 @@ func (tx *transaction) tryAfterSavepoint(s *statement) error {
 	if err := s.try(); !errors.Is(err, ErrBlocked) {
 		return err
 	}
-	if err := exec(session, "ROLLBACK TO sema_simulate; RELEASE sema_simulate"); err != nil {
+	if err := session.exec("ROLLBACK TO sema_simulate", "RELEASE sema_simulate"); err != nil {
 		return err
 	}
 	return ErrBlocked
@@ -165,11 +174,18 @@ func (tx *transaction) startIdleTimer() {
 		c.db.mu.Lock()
 		defer c.db.mu.Unlock()
 		if tx.idleTimer == timer {
-			c.process.Record("exceeds the idle limit in the transaction of " + tx.site)
+			c.process.Record("exceeds the idle limit in the transaction of " + tx.lines)
 			c.terminateLocked(idleError{})
 		}
 	})
 	tx.idleTimer = timer
+}
+
+func (tx *transaction) suspendIdleLimit() {
+	db := tx.conn.db
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	tx.stopIdleTimer()
 }
 
 func (tx *transaction) stopIdleTimer() {
