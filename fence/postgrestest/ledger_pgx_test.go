@@ -47,7 +47,7 @@ type nativeLedger struct {
 
 func (l *ledger) serveNative(ctx context.Context, r *testcluster.Replica, dsn string) {
 	for _, trait := range l.traits {
-		dsn += " " + dsnSettings[trait]
+		dsn = strings.TrimSpace(dsn + " " + dsnSettings[trait])
 	}
 	config, err := pgxpool.ParseConfig(dsn)
 	if err != nil {
