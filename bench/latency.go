@@ -23,7 +23,8 @@ import (
 // varying syncs, and nodes in different regions.
 func environments() []report.Environment {
 	return []report.Environment{
-		{RoundTrip: time.Millisecond, Sync: 4 * time.Millisecond, Rates: []int{20, 200, 500}, Contenders: 8},
+		{RoundTrip: time.Millisecond, Sync: 4 * time.Millisecond, Rates: []int{20, 200, 500},
+			Contenders: 8, Work: []time.Duration{0, 5 * time.Millisecond}},
 		{RoundTrip: time.Millisecond, Sync: 2 * time.Millisecond, SyncSigma: 0.4, Rates: []int{500}},
 		{RoundTrip: 30 * time.Millisecond, Sync: 2 * time.Millisecond, Rates: []int{20, 500}},
 	}
@@ -84,7 +85,13 @@ func (b *bench) measureEnvironment(ctx context.Context, env *report.Environment,
 				if err := b.measureRates(ctx, env, running, p.about.Name, round); err != nil {
 					return err
 				}
-				return b.measureHandoffs(ctx, env, running, p.about.Name, round)
+				for _, work := range env.Work {
+					run := report.HandoffRun{Column: p.about.Name, Work: work, Round: round}
+					if err := b.measureHandoffs(ctx, env, running, run); err != nil {
+						return err
+					}
+				}
+				return nil
 			})
 			if err != nil {
 				return fmt.Errorf("%s, round %d: %w", p.about.Name, round, err)
@@ -102,11 +109,19 @@ func measureDelayedSync(dir string) (host.Sync, error) {
 	return host.MeasureSync(dir)
 }
 
-// measureHandoffs adds a run to env in which its contenders, if it has any, take turns at one lock.
-func (b *bench) measureHandoffs(ctx context.Context, env *report.Environment, running peer.Running, column string, round int) (err error) {
-	if env.Contenders == 0 {
-		return nil
-	}
+// workingLocker keeps each lock for a fixed time.
+type workingLocker struct {
+	load.Locker
+	work time.Duration
+}
+
+func (l workingLocker) Release(ctx context.Context, name string) error {
+	time.Sleep(l.work)
+	return l.Locker.Release(ctx, name)
+}
+
+// measureHandoffs lets the contenders of env take turns at one lock, and adds run with its result to env.
+func (b *bench) measureHandoffs(ctx context.Context, env *report.Environment, running peer.Running, run report.HandoffRun) (err error) {
 	variants := running.Variants(workload.Case{Mode: load.Handoff, Clients: workload.PerWorker})
 	access, err := variants[0].Open(ctx, env.Contenders)
 	if err != nil {
@@ -114,15 +129,22 @@ func (b *bench) measureHandoffs(ctx context.Context, env *report.Environment, ru
 	}
 	defer func() { err = errors.Join(err, access.Close()) }()
 	cfg := load.Config{Mode: load.Handoff, Workers: env.Contenders, Duration: b.latencyFor, Warmup: b.warmup}
-	result, err := load.Run(ctx, cfg, access.Dial)
+	result, err := load.Run(ctx, cfg, func(worker int) (load.Locker, error) {
+		locker, err := access.Dial(worker)
+		if err != nil {
+			return nil, err
+		}
+		return workingLocker{locker, run.Work}, nil
+	})
 	if err != nil {
 		return err
 	}
 	if result.Errors > 0 {
 		return fmt.Errorf("%d handoffs failed: %v", result.Errors, result.ErrorTexts)
 	}
-	env.Handoffs = append(env.Handoffs, report.HandoffRun{Column: column, Round: round, PerSecond: result.CyclesPerSecond})
-	b.logf("handoffs, limit %v, round %d: %s: %.0f/s", env.Limit(), round, column, result.CyclesPerSecond)
+	run.PerSecond = result.CyclesPerSecond
+	env.Handoffs = append(env.Handoffs, run)
+	b.logf("handoffs, limit %v, work %v, round %d: %s: %.0f/s", env.Limit(), run.Work, run.Round, run.Column, run.PerSecond)
 	return nil
 }
 

@@ -20,7 +20,8 @@ func TestLatencyDelaysBothSystems(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.environments = []report.Environment{{RoundTrip: 10 * time.Millisecond, Sync: 4 * time.Millisecond, Rates: []int{40}, Contenders: 2}}
+	o.environments = []report.Environment{{RoundTrip: 10 * time.Millisecond, Sync: 4 * time.Millisecond, Rates: []int{40},
+		Contenders: 2, Work: []time.Duration{5 * time.Millisecond}}}
 	data, err := measure(t.Context(), o, t.Output())
 	if err != nil || len(data.Failures) > 0 {
 		t.Fatal(err, data.Failures)

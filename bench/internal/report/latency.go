@@ -30,8 +30,10 @@ type Environment struct {
 
 	// If SyncSigma is not 0, sync times are log-normal with this parameter, and Sync is their median.
 	SyncSigma float64 `json:"syncSigma,omitempty"`
-	// Contenders is the number of clients in the measurement of handoffs, or 0 to skip it.
+	// Contenders is the number of clients in the measurements of handoffs.
 	Contenders int `json:"contenders,omitempty"`
+	// Work lists how long they hold the lock, for one measurement each.
+	Work []time.Duration `json:"work,omitempty"`
 
 	// These medians include the real sync and the overhead of the delays, without load.
 	MeasuredRoundTrip time.Duration `json:"measuredRoundTrip"`
@@ -58,9 +60,10 @@ func (e Environment) Minimum() time.Duration {
 
 // HandoffRun is the rate at which one system passes a contended lock on, in one round.
 type HandoffRun struct {
-	Column    string  `json:"column"`
-	Round     int     `json:"round"`
-	PerSecond float64 `json:"perSecond"`
+	Column    string        `json:"column"`
+	Work      time.Duration `json:"work"`
+	Round     int           `json:"round"`
+	PerSecond float64       `json:"perSecond"`
 }
 
 // LatencyRun is the latency of one system's acquires at one rate, in one round.
@@ -100,24 +103,24 @@ func (l *Latency) HandoffTable() string {
 	if l == nil {
 		return notMeasured
 	}
-	t := table{{"round trip, ms", "sync, ms", "clients", "limit, handoffs/s", "system", "handoffs/s"}}
+	t := table{{"round trip, ms", "sync, ms", "clients", "work, ms", "limit, handoffs/s", "system", "handoffs/s"}}
 	for _, e := range l.Environments {
-		if e.Contenders == 0 {
-			continue
-		}
-		head := []string{millisText(e.RoundTrip), e.syncText(), count(e.Contenders), stat.Figure(1 / e.Limit().Seconds())}
-		for _, p := range l.Peers {
-			t = append(t, slices.Concat(head, []string{p.Name, e.handoffs(p.Name).Text("")}))
-			clear(head)
+		for _, work := range e.Work {
+			limit := 1 / (e.Limit() + work).Seconds()
+			head := []string{millisText(e.RoundTrip), e.syncText(), count(e.Contenders), millisText(work), stat.Figure(limit)}
+			for _, p := range l.Peers {
+				t = append(t, slices.Concat(head, []string{p.Name, e.handoffs(p.Name, work).Text("")}))
+				clear(head)
+			}
 		}
 	}
 	return t.String()
 }
 
-func (e Environment) handoffs(column string) stat.Summary {
+func (e Environment) handoffs(column string, work time.Duration) stat.Summary {
 	var rates []float64
 	for _, r := range e.Handoffs {
-		if r.Column == column {
+		if r.Column == column && r.Work == work {
 			rates = append(rates, r.PerSecond)
 		}
 	}

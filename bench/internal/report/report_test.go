@@ -147,17 +147,19 @@ func TestHandoffTable(t *testing.T) {
 	l := report.Latency{
 		Peers: []report.About{{Name: "Sema"}, {Name: "etcd"}},
 		Environments: []report.Environment{
-			{RoundTrip: time.Millisecond, Sync: 4 * time.Millisecond, Contenders: 8, Handoffs: []report.HandoffRun{
+			{RoundTrip: time.Millisecond, Sync: 4 * time.Millisecond, Contenders: 8, Work: []time.Duration{0, 4 * time.Millisecond}, Handoffs: []report.HandoffRun{
 				{Column: "Sema", PerSecond: 100},
 				{Column: "etcd", PerSecond: 45},
 				{Column: "Sema", PerSecond: 110},
+				{Column: "Sema", Work: 4 * time.Millisecond, PerSecond: 80},
 			}},
 			{RoundTrip: 30 * time.Millisecond},
 		},
 	}
 	got := l.HandoffTable()
-	wantLine(t, got, "| 1 | 4 | 8 | 167 | Sema | 105 (100 to 110) |")
-	wantLine(t, got, "|  |  |  |  | etcd | 45.0 |")
+	wantLine(t, got, "| 1 | 4 | 8 | 0 | 167 | Sema | 105 (100 to 110) |")
+	wantLine(t, got, "|  |  |  |  |  | etcd | 45.0 |")
+	wantLine(t, got, "| 1 | 4 | 8 | 4 | 100 | Sema | 80.0 |")
 	if strings.Contains(got, "| 30 |") {
 		t.Errorf("the table has a row for an environment without contenders:\n%s", got)
 	}
