@@ -79,7 +79,9 @@ class Nodes:
 
     def pause(self, id: str) -> None:
         """Pause a node with SIGSTOP. Its connections stay open, but it does not respond."""
-        self._processes[id].send_signal(signal.SIGSTOP)
+        process = self._processes[id]
+        process.send_signal(signal.SIGSTOP)
+        os.waitpid(process.pid, os.WUNTRACED)  # until all its threads have stopped, the node can still respond
         self._paused.add(id)
 
     def resume(self, id: str) -> None:
