@@ -1,9 +1,14 @@
 """A `with` statement is watched only if the interpreter behaves as expected. Locks work in either case."""
 
+import asyncio
+import gc
+import weakref
+
 import pytest
 from support import output_of
 
 from semanode._blocks import _statement
+from semanode.testing import FakeCluster
 
 USE_LOCK = """
     lock = client.lock("a")
@@ -47,3 +52,37 @@ def test_statements_are_not_watched_if_the_interpreter_drops_the_exit_method(for
     print(len(_statement._with_opcodes))
     """
     assert output_of(script + USE_LOCK).split() == ["0", "True", "True", "False"]
+
+
+def weak_references():
+    """Return all weak references. The list keeps them alive, as the snapshot of a memory profiler would."""
+    return [item for item in gc.get_objects() if type(item) is weakref.ref]
+
+
+def test_blocks_end_normally_if_their_weak_references_outlive_them():
+    kept = []
+
+    async def main(lock):
+        with lock:
+            kept.append(weak_references())
+        assert not await lock.locked_async()
+        async with lock:
+            kept.append(weak_references())
+        assert not await lock.locked_async()
+
+    with FakeCluster().client() as client:
+        asyncio.run(main(client.lock("a")))
+
+
+def test_block_ends_normally_after_a_collection_in_another_thread():
+    script = """
+    import gc
+    lock = client.lock("a")
+    async def main():
+        async with lock:
+            await asyncio.to_thread(gc.collect)
+    for _ in range(30):
+        asyncio.run(main())
+    print(lock.locked())
+    """
+    assert output_of(script) == "False"

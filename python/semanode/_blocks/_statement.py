@@ -64,7 +64,11 @@ class Statement:
         """Call `__aexit__`. From then on, the statement keeps only the coroutine of this call."""
         return self.watch(function(self._lock, *error, _from=self))
 
-    def _ended(self, _: object) -> None:
+    def _ended(self, reference: object) -> None:
+        # A replaced reference still calls back if it outlives its object. A memory profiler can cause that, and so can
+        # a collection in another thread of a free-threaded interpreter.
+        if reference not in self._references:
+            return
         starting.pop((self._lock, self._frame), None)
         # In any other frame, the garbage collector has found a suspended generator, whose block has yet to unwind.
         if self.recover and sys._getframe().f_back is self._frame:
