@@ -32,7 +32,7 @@ jobs:
   debian:
     name: ${{ matrix.steps }}
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ matrix.steps == 'mutations' && 180 || matrix.steps == 'kubernetes' && 90 || 45 }}
+    timeout-minutes: ${{ matrix.steps == 'mutations' && 180 || 120 }}
     container:
       image: node:22-bookworm
       options: --privileged --init --shm-size=2g
