@@ -4,6 +4,7 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -36,26 +37,29 @@ func buildTypeScript(t *testing.T) string {
 	return filepath.Join("..", "..", "typescript")
 }
 
-// startWaiter starts a client program in dir, and returns a function that waits for its output.
+// startWaiter starts a client program in dir, and returns a function that waits for its standard output. Clients
+// log warnings during an outage, so the standard error appears only in the error of a program that has failed.
 func startWaiter(t *testing.T, endpoint, dir, program string, args ...string) func() (string, error) {
 	t.Helper()
-	var out testutil.Buffer
+	var stdout, stderr testutil.Buffer
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "SEMANODE_ENDPOINTS="+endpoint)
-	cmd.Stdout = &out
-	cmd.Stderr = &out
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	must(t, cmd.Start())
 	wait := sync.OnceValues(func() (string, error) {
 		hung := time.AfterFunc(testutil.Timeout, func() { _ = cmd.Process.Kill() })
 		defer hung.Stop()
-		err := cmd.Wait()
-		return out.String(), err
+		if err := cmd.Wait(); err != nil {
+			return stdout.String(), fmt.Errorf("%w\n%s", err, stderr.String())
+		}
+		return stdout.String(), nil
 	})
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill() // it has usually exited
-		if text, err := wait(); t.Failed() {
-			t.Logf("%s: %v\n%s", program, err, text)
+		if out, _ := wait(); t.Failed() {
+			t.Logf("%s: %v\nstdout:\n%sstderr:\n%s", program, cmd.ProcessState, out, stderr.String())
 		}
 	})
 	return wait
@@ -107,8 +111,11 @@ func TestClientsBehindDocumentedProxies(t *testing.T) {
 	t.Run("only HTTP2", func(t *testing.T) {
 		proxy, _ := startProxy(t, "haproxy", startUpstream(t), "default_backend sema_http", "default_backend sema_grpc")
 		for _, wait := range []func() (string, error){startPython(t, proxy), startTypeScript(t, proxy)} {
-			out, _ := wait() // the program fails
-			expectContains(t, out, "InvalidRequest", "HTTP/1.1")
+			out, err := wait()
+			if err == nil {
+				t.Fatalf("the program succeeded with the output %q", out)
+			}
+			expectContains(t, err.Error(), "InvalidRequest", "HTTP/1.1")
 		}
 	})
 }
