@@ -119,13 +119,11 @@ class Nodes:
             with error:
                 return json.load(error)
 
-    def run(self, *arguments: str, environment: Mapping[str, str] | None = None) -> str:
-        """Run `semanode` with these arguments, and return its combined output."""
-        done = subprocess.run(
-            [self.binary, *arguments], env=environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
-        )
-        assert done.returncode == 0, done.stdout
-        return done.stdout
+    def run(self, *arguments: str, environment: Mapping[str, str] | None = None) -> subprocess.CompletedProcess[str]:
+        """Run `semanode` with these arguments, and check that it succeeds."""
+        done = subprocess.run([self.binary, *arguments], env=environment, text=True, capture_output=True)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done
 
     def _start(self, id: str) -> None:
         command = [self.binary, "serve", "--id", id, "--data-dir", self.directory / id, "--log-level", "warn"]
@@ -170,7 +168,7 @@ class Nodes:
         self.run("cert", "node", "node", "--dir", str(files), "--host", "127.0.0.1")
         self.run("cert", "client", "jobs", "--dir", str(files))
         self.token_file = str(files / "billing.token")
-        output = self.run("token", "new", "billing", "--out", self.token_file)
+        output = self.run("token", "new", "billing", "--out", self.token_file).stderr
         token_hash = next(word.strip('"[],') for word in output.split() if "sha256:" in word)
         access = {
             "identities": [

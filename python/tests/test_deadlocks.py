@@ -236,4 +236,5 @@ except semanode.LockHeld as held:
     with started(other, cluster.endpoints, name, patience=300), semanode.Client(cluster.endpoints) as client:
         wait_until(client.lock(name + "b").locked, "the other process holds its lock")
         endpoints = ("--endpoints", ",".join(cluster.addresses.values()), "--quiet", "--")
-        assert "the error has 2 waiters" in cluster.run("lock", name + "a", *endpoints, sys.executable, "-c", script)
+        done = cluster.run("lock", name + "a", *endpoints, sys.executable, "-c", script)
+        assert "the error has 2 waiters" in done.stdout

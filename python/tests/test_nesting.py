@@ -145,7 +145,7 @@ with client.lock({name + "/other"!r}):
 """
     endpoints = ("--endpoints", ",".join(cluster.addresses.values()), "--quiet", "--")
     inner = (str(cluster.binary), "lock", name + "/inner", *endpoints, sys.executable, "-c", script)
-    assert cluster.run("lock", name, *endpoints, *inner).split() == ["deadlock"] * 2
+    assert cluster.run("lock", name, *endpoints, *inner).stdout.split() == ["deadlock"] * 2
 
 
 def test_reentrant_is_counted_per_thread(network: Network, client: semanode.Client) -> None:

@@ -332,7 +332,8 @@ def test_queue_is_shared_with_the_cli(cluster: Nodes, name: str) -> None:
     flags = "-q", "--one-of", member, "--wait", "2m", "--endpoints", ",".join(cluster.addresses.values())
 
     def cli() -> int:
-        return int(cluster.run("lock", name, *flags, "--", "printenv", "SEMA_TOKEN", environment={"PATH": os.defpath}))
+        done = cluster.run("lock", name, *flags, "--", "printenv", "SEMA_TOKEN", environment={"PATH": os.defpath})
+        return int(done.stdout)
 
     def queued() -> int:
         queue = client.get(name).result()
