@@ -143,3 +143,55 @@ func TestStateChangingHeartbeatsUseMainLoop(t *testing.T) {
 		}
 	})
 }
+
+// The follower has applied and compacted entries 1 to 5. Its log holds entries 6 and 7 of term 1, which are not committed.
+func TestFollowerSkipsCompactedEntries(t *testing.T) {
+	const applied = "2.1 3.1 4.1 5.1"
+	for name, c := range map[string]struct {
+		prev      uint64
+		terms     []uint64 // of the entries after prev
+		wantState string
+		wantLast  uint64
+	}{
+		"wholly skipped":       {2, []uint64{1, 1, 1}, applied, 7},
+		"partly skipped":       {2, []uint64{1, 1, 1, 1}, applied + " 6.1", 7},
+		"new entry after them": {3, []uint64{1, 1, 1, 1, 2}, applied + " 6.1 7.1 8.2", 8},
+		"conflict after them":  {3, []uint64{1, 1, 2}, applied + " 6.2", 6},
+		"from the first entry": {0, []uint64{1, 1, 1, 1, 1, 1}, applied + " 6.1", 7},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFollower(t)
+				if !f.append(1, 1, 1, 7, 5) {
+					t.Fatal("entries were rejected")
+				}
+				f.awaitState(applied)
+				if err := f.log.DeleteRange(1, 5); err != nil {
+					t.Fatal(err)
+				}
+
+				req := &raft.AppendEntriesRequest{RPCHeader: leaderHeader(2), Term: 2, PrevLogEntry: c.prev,
+					PrevLogTerm: min(c.prev, 1), LeaderCommitIndex: 100}
+				for i, term := range c.terms {
+					index := c.prev + 1 + uint64(i)
+					req.Entries = append(req.Entries, &raft.Log{Index: index, Term: term, Data: word(index, term)})
+				}
+				if !f.roundTrip(req).(*raft.AppendEntriesResponse).Success {
+					t.Fatal("the repeated entries were rejected")
+				}
+				f.awaitState(c.wantState)
+				if last := f.raft.LastIndex(); last != c.wantLast {
+					t.Errorf("LastIndex = %d, want %d", last, c.wantLast)
+				}
+			})
+		})
+	}
+}
+
+func TestFollowerRejectsEntriesAfterGap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if newFollower(t).append(1, 3, 1, 5, 5) {
+			t.Error("the follower acknowledged entries 4 and 5 without having 2 and 3")
+		}
+	})
+}
