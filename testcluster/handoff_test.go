@@ -199,6 +199,22 @@ func TestWaiterLeavesDuringJoinDelay(t *testing.T) {
 	}
 }
 
+func TestShortIsolateOnNodeDuringJoinDelay(t *testing.T) {
+	for _, deadline := range []float64{10, 20, 30} {
+		t.Run(fmt.Sprint(deadline, "ms"), func(t *testing.T) {
+			runDelayTest(t, 2, briefHold, func(d delayTest) {
+				ctx, cancel := context.WithTimeout(d.t.Context(), millis(deadline))
+				defer cancel()
+				work := func(context.Context, sema.Info) (int, error) { return 0, nil }
+				_, err := sema.Isolate(ctx, d.Leader(), "hot", "me", work, sema.IsolateOptions{})
+				if !errors.Is(err, sema.ErrHeld) {
+					d.t.Errorf("got %v, want ErrHeld", err)
+				}
+			})
+		})
+	}
+}
+
 func TestShortHTTPWaitDuringJoinDelay(t *testing.T) {
 	const wait = 8
 	for name, c := range map[string]struct {
