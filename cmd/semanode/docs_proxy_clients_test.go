@@ -109,7 +109,7 @@ func TestClientsBehindDocumentedProxies(t *testing.T) {
 	}
 
 	t.Run("only HTTP2", func(t *testing.T) {
-		proxy, _ := startProxy(t, "haproxy", startUpstream(t), "default_backend sema_http", "default_backend sema_grpc")
+		proxy, _ := startProxy(t, "haproxy", startUpstream(t), "use_backend sema_grpc if", "default_backend sema_grpc #")
 		for _, wait := range []func() (string, error){startPython(t, proxy), startTypeScript(t, proxy)} {
 			out, err := wait()
 			if err == nil {

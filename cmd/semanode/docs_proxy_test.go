@@ -30,6 +30,20 @@ access_log off; client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_pat
 %s}
 `
 
+// haproxyDefaults precedes the documented sections. Its settings do not suit Sema, so those sections must override them.
+const haproxyDefaults = `defaults
+  mode tcp
+  balance source
+  retries 0
+  timeout connect 1ms
+  timeout client 1ms
+  timeout server 1ms
+  timeout check 1h
+  option httpchk GET /health
+  http-check expect status 204
+  default-server check
+`
+
 // upstream holds the addresses that replace those of one node in a documented configuration.
 type upstream struct{ grpc, metrics string }
 
@@ -75,12 +89,43 @@ func replaceUpstreams(t *testing.T, config string, upstreams []upstream) string 
 // startProxy is like startCheckingProxy, but HAProxy does not close connections because a busy machine delays a health check.
 func startProxy(t *testing.T, program string, upstreams []upstream, edits ...string) (api httpEndpoint, grpcAddr string) {
 	t.Helper()
-	return startCheckingProxy(t, program, upstreams, append([]string{"inter 1s", "inter 1m"}, edits...)...)
+	return startCheckingProxy(t, program, upstreams, append([]string{"inter 1s", "inter 1m", "check 1s", "check 1m"}, edits...)...)
 }
 
 // startCheckingProxy runs nginx or haproxy with the configuration from docs/operating/proxies.md. Edits are pairs of old
 // and new text.
 func startCheckingProxy(t *testing.T, program string, upstreams []upstream, edits ...string) (api httpEndpoint, grpcAddr string) {
+	t.Helper()
+	config, addr, grpcAddr := documentedProxyConfig(t, program, upstreams)
+	runProxy(t, program, strings.NewReplacer(edits...).Replace(config), addr)
+	return httpEndpoint{t, addr}, grpcAddr
+}
+
+// documentedProxyConfig returns a configuration from docs/operating/proxies.md, and the local addresses on which it listens.
+func documentedProxyConfig(t *testing.T, program string, upstreams []upstream) (config, addr, grpcAddr string) {
+	t.Helper()
+	block := regexp.MustCompile("(?s)```" + program + "\n(.*?)```").FindStringSubmatch(pages(t)["proxies.md"])
+	if block == nil {
+		t.Fatalf("docs/operating/proxies.md has no configuration for %s", program)
+	}
+	addr = loopback.FreeAddr()
+	grpcAddr = addr
+	if program == "nginx" {
+		grpcAddr = loopback.FreeAddr()
+	}
+	config = replaceUpstreams(t, block[1], upstreams)
+	config = strings.NewReplacer("10.0.0.9:8080", addr, "10.0.0.9:8081", grpcAddr).Replace(config)
+	for _, match := range regexp.MustCompile(`\S*:\d+`).FindAllString(config, -1) {
+		if !strings.HasPrefix(match, "127.") {
+			t.Fatalf("the configuration has the address %s, which this test does not replace", match)
+		}
+	}
+	config = strings.ReplaceAll(config, "90s", "1h") // a timeout must not pass for a forwarded disconnect
+	return config, addr, grpcAddr
+}
+
+// runProxy runs nginx or haproxy until the test ends, and waits until it listens on addr.
+func runProxy(t *testing.T, program, config, addr string) {
 	t.Helper()
 	binary, err := exec.LookPath(program)
 	if err != nil {
@@ -90,30 +135,15 @@ func startCheckingProxy(t *testing.T, program string, upstreams []upstream, edit
 		testutil.Missing(t, "PROXIES", "%s is not installed (apt-get install %[1]s)", program)
 	}
 
-	block := regexp.MustCompile("(?s)```" + program + "\n(.*?)```").FindStringSubmatch(pages(t)["proxies.md"])
-	if block == nil {
-		t.Fatalf("docs/operating/proxies.md has no configuration for %s", program)
-	}
-	addr := loopback.FreeAddr()
 	dir := t.TempDir()
-	grpcAddr = addr
-	if program == "nginx" {
-		grpcAddr = loopback.FreeAddr()
-	}
-	config := replaceUpstreams(t, block[1], upstreams)
-	config = strings.NewReplacer("10.0.0.9:8080", addr, "10.0.0.9:8081", grpcAddr).Replace(config)
-	for _, match := range regexp.MustCompile(`\S*:\d+`).FindAllString(config, -1) {
-		if !strings.HasPrefix(match, "127.") {
-			t.Fatalf("the configuration has the address %s, which this test does not replace", match)
-		}
-	}
-	config = strings.ReplaceAll(config, "90s", "1h") // a timeout must not pass for a forwarded disconnect
-	config = strings.NewReplacer(edits...).Replace(config)
 	file := filepath.Join(dir, "proxy.conf")
-	args := []string{"-db", "-n", "100", "-f", file}
+	var args []string
 	if program == "nginx" {
 		config = fmt.Sprintf(nginxMain, config)
 		args = []string{"-p", dir, "-c", file}
+	} else {
+		config = haproxyDefaults + config
+		args = []string{"-db", "-n", "100", "-f", file}
 	}
 	must(t, os.WriteFile(file, []byte(config), 0o600))
 
@@ -135,7 +165,6 @@ func startCheckingProxy(t *testing.T, program string, upstreams []upstream, edit
 		conn, err := net.Dial("tcp", addr)
 		return err == nil && conn.Close() == nil
 	})
-	return httpEndpoint{t, addr}, grpcAddr
 }
 
 // httpEndpoint sends requests to a node or a proxy.
