@@ -21,6 +21,8 @@ const legibleWidth = 20
 
 // FlushFitted writes the table so that it fits the terminal. Without a terminal, it is the same as Flush. The first
 // row must hold the titles, and all rows must have the same length.
+//
+// A command that calls it must offer --wide (see [AddWide]), which shows whatever the table omits or shortens.
 func (t *Table) FlushFitted(fit Fit) error {
 	if t.width == 0 {
 		return t.Flush()
