@@ -21,6 +21,10 @@ import (
 const scriptEnv = "SEMA_TEST_SCRIPT"
 
 func TestMain(m *testing.M) {
+	if ancestors, ok := os.LookupEnv(depthEnv); ok {
+		printDepth(ancestors)
+		return
+	}
 	if script := os.Getenv(scriptEnv); script != "" {
 		Isolate()
 		runScript(script)
@@ -48,6 +52,7 @@ func runScript(script string) {
 
 func TestNoProcessOutlivesSupervisor(t *testing.T) {
 	testutil.Slow(t)
+	skipInDebugBuild(t)
 	const (
 		stubborn  = `trap '' HUP INT TERM; env -i /bin/sh -c 'echo ready; sleep 120; :'; :`
 		suspended = `sleep 120 & kill -STOP $!; echo ready; wait`
