@@ -144,7 +144,7 @@ func TestListMarksDeadlocks(t *testing.T) {
 	check := func(flags, mark string, marks int, stderr string) {
 		t.Helper()
 		r := runInProcess(t, map[string]string{endpointsEnv: endpoint}, strings.Fields("list "+flags)...)
-		unexpectedStderr := stderr == "" && r.stderr != ""
+		unexpectedStderr := stderr == "" && r.portableStderr() != ""
 		if r.code != exitOK || strings.Count(r.stdout, mark) != marks || !strings.Contains(r.stderr, stderr) || unexpectedStderr {
 			t.Errorf("list %s: got %+v, want %q %d times, and %q on stderr", flags, r, mark, marks, stderr)
 		}

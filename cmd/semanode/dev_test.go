@@ -16,25 +16,20 @@ import (
 // The commands that semanode dev suggests work as printed, and dev removes its state on exit.
 func TestDevSuggestsWorkingCommands(t *testing.T) {
 	t.Parallel()
-	if lis, err := net.Listen("tcp", connect.DefaultEndpoint); err == nil {
-		defer lis.Close() // the default port is now in use, either here or by another process
-	}
 	temp := dataDir(t)
-	p := startEnv(t, []string{"TMPDIR=" + temp, "SEMANODE_TLS_CA=ca.pem"}, "dev")
-	p.waitForStdout("semanode list")
+	p := startEnv(t, []string{"TMPDIR=" + temp, "SEMANODE_TLS_CA=ca.pem"}, "dev", "--nodes", "1", "--port", "0")
+	endpoints := awaitDev(t, p)
 	text := p.stdout.String()
 	if len(contents(t, temp)) == 0 {
 		t.Error("dev does not store its state in $TMPDIR")
 	}
 	expectContains(t, text, "\n  unset SEMANODE_TLS_CA\n")
-	if !strings.Contains(text, "  "+connect.DefaultEndpoint+"\n") {
-		expectContains(t, text, "The default endpoint "+connect.DefaultEndpoint, "\n  export SEMANODE_ENDPOINTS=127.0.0.1:")
-	}
+	expectContains(t, text, "The default endpoint "+connect.DefaultEndpoint, "\n  export SEMANODE_ENDPOINTS="+endpoints+"\n")
 	tries := regexp.MustCompile(`(?m)^  semanode (.+)$`).FindAllStringSubmatch(text, -1)
 	codes := map[string]int{"acquire printer --owner bob": exitBusy}
 	for _, try := range tries {
-		if strings.Contains(text, "  "+connect.DefaultEndpoint+"\n") == strings.Contains(try[1], "--endpoints") {
-			t.Errorf("wrong endpoints in %s", try[0])
+		if !strings.HasSuffix(try[1], " --endpoints "+endpoints) {
+			t.Fatalf("wrong endpoints in %s", try[0])
 		}
 		args := strings.Fields(try[1])
 		command, _, _ := strings.Cut(try[1], " --endpoints")
@@ -46,7 +41,7 @@ func TestDevSuggestsWorkingCommands(t *testing.T) {
 		t.Errorf("want at least 5 suggested commands in\n%s", text)
 	}
 	p.signal(syscall.SIGINT)
-	if r := p.result(); r.code != exitOK || r.stderr != "" {
+	if r := p.result(); r.code != exitOK || r.portableStderr() != "" {
 		t.Errorf("after Ctrl-C: %+v", r)
 	}
 	if left, err := os.ReadDir(temp); err != nil || len(left) != 0 {
@@ -58,15 +53,16 @@ func TestDevPort(t *testing.T) {
 	t.Parallel()
 	addr := loopback.FreeAddr()
 	_, port, _ := net.SplitHostPort(addr)
-	// Kubernetes sets this variable in every pod that can see a service named semanode.
-	p := startEnv(t, []string{"SEMANODE_PORT=tcp://10.0.0.1:7362"}, "dev", "--nodes", "1", "--port", port)
+	p, _ := startDev(t, "--nodes", "1", "--port", port)
 	p.waitForStdout("semanode list --endpoints " + addr + "\n")
 	semanode(t, "list", "--endpoints", addr).mustSucceed(t)
 	expectContains(t, semanode(t, "dev", "--nodes", "1", "--port", port).mustFail(t, exitFailed), "port "+port+" is in use")
 	expectContains(t, semanode(t, "dev", "--port", "65535").mustFail(t, exitUsage), "port")
 
-	free := startEnv(t, []string{"SEMANODE_PORT=" + port}, "dev", "--nodes", "1")
-	free.waitForStdout("semanode list")
+	// Kubernetes sets this variable in every pod that can see a service named semanode. If dev read it, it would report
+	// an invalid port first. The invalid number of nodes keeps dev from listening on the default port.
+	inPod := startEnv(t, []string{"SEMANODE_PORT=tcp://" + addr}, "dev", "--nodes", "0")
+	expectContains(t, inPod.result().mustFail(t, exitUsage), `invalid nodes "0"`)
 }
 
 // With --data-dir, a restarted cluster keeps its locks and its number of nodes.
@@ -78,8 +74,8 @@ func TestDevKeepsItsState(t *testing.T) {
 	_, mine := shell{t, endpoints}.json("acquire", "a", "--timeout", "1h")
 	p.stop()
 	before := contents(t, dir)
-	expectContains(t, semanode(t, "dev", "--nodes", "3", "--data-dir", dir).mustFail(t, exitUsage), dir+" contains a cluster of 2 nodes, not 3", "omit --nodes")
-	expectContains(t, semanode(t, "dev", "--data-dir", filepath.Join(dir, "n1")).mustFail(t, exitUsage), "is the data directory of a single node")
+	expectContains(t, semanode(t, "dev", "--port", "0", "--nodes", "3", "--data-dir", dir).mustFail(t, exitUsage), dir+" contains a cluster of 2 nodes, not 3", "omit --nodes")
+	expectContains(t, semanode(t, "dev", "--port", "0", "--data-dir", filepath.Join(dir, "n1")).mustFail(t, exitUsage), "is the data directory of a single node")
 	expectUnchanged(t, before, contents(t, dir))
 
 	_, endpoints = startDev(t, "--data-dir", dir)
@@ -89,7 +85,7 @@ func TestDevKeepsItsState(t *testing.T) {
 	if _, held := (shell{t, endpoints}).json("get", "a"); held["holderToken"] != mine["token"] {
 		t.Errorf("lock %v is %v after the restart", mine, held)
 	}
-	expectContains(t, semanode(t, "dev", "--data-dir", dir).mustFail(t, exitFailed), "node n1: ", "address already in use")
+	expectContains(t, semanode(t, "dev", "--port", "0", "--data-dir", dir).mustFail(t, exitFailed), "node n1: ", "address already in use")
 }
 
 // semanode dev rejects a directory that contains nodes of another cluster.
@@ -97,6 +93,6 @@ func TestDevRejectsAnotherClustersDirectory(t *testing.T) {
 	t.Parallel()
 	dir := stoppedNodeDir(t)
 	before := contents(t, dir)
-	expectContains(t, semanode(t, "dev", "--data-dir", filepath.Dir(dir)).mustFail(t, exitFailed), "node n1: ", "belongs to the cluster")
+	expectContains(t, semanode(t, "dev", "--port", "0", "--data-dir", filepath.Dir(dir)).mustFail(t, exitFailed), "node n1: ", "belongs to the cluster")
 	expectUnchanged(t, before, contents(t, dir))
 }

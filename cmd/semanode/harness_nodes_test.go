@@ -201,16 +201,29 @@ func leaderOf(st transport.ClusterStatus) (leader *transport.NodeStatus) {
 	return leader
 }
 
-// startDev starts semanode dev and returns the value for --endpoints.
+// startDev starts semanode dev on free ports, waits for a leader, and returns the value for --endpoints. Pass --nodes 1
+// unless the test needs more, because nodes that share a process can lose their leader on a busy machine.
 func startDev(t testing.TB, args ...string) (p *process, endpoints string) {
 	t.Helper()
-	p = start(t, append([]string{"dev"}, args...)...)
-	p.waitForStdout("release printer --force")
+	p = start(t, append([]string{"dev", "--port", "0"}, args...)...)
+	return p, awaitDev(t, p)
+}
+
+// awaitDev waits until every node of semanode dev reports a leader, and returns the value for --endpoints. The startup
+// message is not sufficient, because dev prints it after a timeout even if no node is ready.
+func awaitDev(t testing.TB, p *process) (endpoints string) {
+	t.Helper()
+	p.waitForStdout("semanode list")
 	var all []string
 	for _, m := range regexp.MustCompile(`(?m)^  n\d  (\S+)$`).FindAllStringSubmatch(p.stdout.String(), -1) {
 		all = append(all, m[1])
 	}
-	return p, strings.Join(all, ",")
+	for _, addr := range all {
+		testutil.Until(t, addr+" reports a leader", func() bool {
+			return semanode(t, "status", "--endpoints", addr).code == exitOK
+		})
+	}
+	return strings.Join(all, ",")
 }
 
 // stoppedNodeDir returns the data directory of a stopped node n1, with a snapshot and later entries.

@@ -42,7 +42,7 @@ func TestServeExitsAfterRenameOnlyIfRestartIsSafe(t *testing.T) {
 func TestDevDoesNotBootstrapAfterRename(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(dataDir(t), "dev")
-	running, _ := startDev(t, "--data-dir", dir, "--port", "0")
+	running, _ := startDev(t, "--data-dir", dir)
 	must(t, os.Rename(dir, dir+".old"))
 	expectContains(t, running.result().mustFail(t, 1), "node.json no longer exists")
 	restarted := semanode(t, "dev", "--data-dir", dir, "--port", "0")

@@ -25,7 +25,7 @@ func privateNetwork(t *testing.T, setup string) []string {
 func TestLocalClustersReportUnusableLoopback(t *testing.T) {
 	t.Parallel()
 	existing := filepath.Join(dataDir(t), "dev")
-	p, _ := startDev(t, "--data-dir", existing)
+	p, _ := startDev(t, "--nodes", "1", "--data-dir", existing)
 	p.stop()
 
 	commands := []struct {

@@ -20,6 +20,9 @@ func TestCommandsWarnOnceOfMissingTLSSettings(t *testing.T) {
 
 	expectWarningAndError(t, lock.result(), exitNotAcquired, s.endpoints(), "if it requires TLS, set --tls-ca")
 	expectContains(t, quiet.result().mustFail(t, exitNotAcquired), "not acquired within 7s")
+	if stderr := quiet.stderr.String(); strings.Contains(stderr, "still trying") {
+		t.Errorf("want no warning with --quiet, got %q", stderr)
+	}
 	expectWarningAndError(t, get.result(), exitFailed, "requires a client certificate: set --tls-cert")
 }
 
@@ -35,6 +38,9 @@ func expectWarningAndError(t *testing.T, r result, code int, parts ...string) {
 	t.Helper()
 	warning, rest, _ := strings.Cut(r.stderr, "\n")
 	expectContains(t, warning, append(parts, noResponse)...)
+	if strings.Contains(rest, "still trying") { // mustFail ignores such warnings
+		t.Errorf("want only one warning, got %q", r.stderr)
+	}
 	r.stderr = rest
 	r.mustFail(t, code)
 	if r.stdout != "" {

@@ -125,7 +125,7 @@ func TestServeSingleNodeStopsAndRestarts(t *testing.T) {
 	sh := shell{t, c.endpoints()}
 	_, mine := sh.json("acquire", "a", "--timeout", "1h")
 	c.processes[0].signal(syscall.SIGTERM)
-	if r := c.processes[0].result(); r.code != exitOK || r.stderr != "" {
+	if r := c.processes[0].result(); r.code != exitOK || r.portableStderr() != "" {
 		t.Errorf("after SIGTERM: %+v", r)
 	}
 

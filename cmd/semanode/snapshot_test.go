@@ -36,7 +36,7 @@ func (c *nodes) restore(file string, more ...string) *nodes {
 // A backup can be saved, inspected and restored from the command line.
 func TestSnapshotSaveInspectRestore(t *testing.T) {
 	t.Parallel()
-	_, endpoints := startDev(t)
+	endpoints := startNodes(t, 3, "--cluster-name", "dev").endpoints()
 	file := filepath.Join(t.TempDir(), "sema.backup")
 	semanode(t, "acquire", "job", "--owner", "alice", "--timeout", "1h", "--endpoints", endpoints).mustSucceed(t)
 	semanode(t, "acquire", "task", "--owner", "bob", "--timeout", "2h", "--endpoints", endpoints).mustSucceed(t)
@@ -52,7 +52,7 @@ func TestSnapshotSaveInspectRestore(t *testing.T) {
 
 	piped := semanode(t, "snapshot", "save", "-", "--endpoints", strings.Split(endpoints, ",")[1], "-o", "json")
 	var summary backupJSON
-	if err := json.Unmarshal([]byte(piped.stderr), &summary); err != nil || summary.Holds != 2 || summary.Bytes != int64(len(piped.stdout)) || piped.code != 0 {
+	if err := json.Unmarshal([]byte(piped.portableStderr()), &summary); err != nil || summary.Holds != 2 || summary.Bytes != int64(len(piped.stdout)) || piped.code != 0 {
 		t.Errorf("to stdout: code %d, %d bytes, %q, %v", piped.code, len(piped.stdout), piped.stderr, err)
 	}
 
