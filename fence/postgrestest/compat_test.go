@@ -3,12 +3,29 @@
 package postgrestest_test
 
 import (
+	"context"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
 	program "github.com/semanode/sema/compat/go/410562fd"
+	pgxprogram "github.com/semanode/sema/compat/go/842fc926"
 )
 
 func TestSimulatePassesReleasedProgram(t *testing.T) {
 	db := openEmpty(t)
 	program.Test(t, db.DB, db.dsn)
+}
+
+func TestSimulatePassesReleasedPgxProgram(t *testing.T) {
+	db := openEmpty(t)
+	pgxprogram.Test(t, db.DB, func(ctx context.Context, dial pgxprogram.DialFunc) (pgxprogram.Pool[pgx.Rows, pgx.Tx], error) {
+		config, err := pgxpool.ParseConfig(db.dsn)
+		if err != nil {
+			return nil, err
+		}
+		config.ConnConfig.DialFunc = dial
+		return pgxpool.NewWithConfig(ctx, config)
+	})
 }
