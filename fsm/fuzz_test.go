@@ -164,6 +164,7 @@ func seedEntries(f *fuzz.F) (entries [][]byte) {
 	}
 	entries = append(entries, entryOf(f, at(0)).Data, entryOf(f, at(2*fsm.ClientRetention), all...).Data,
 		entryOf(f, at(1), acquire("new", 0, 0), acquire("new", 4, 9)).Data,
+		entryOf(f, enablingAt(0), acquire("new", 0, 0)).Data,
 		// For the queues of fullMachine: a new waiter, a retry, a rejection and a cancellation, then
 		// commands that grant to waiters.
 		entryOf(f, at(1), waiting("b", 5, 1), waiting("ä/1", 2, 4), waiting("b", 0, 0), cancel("ä/1", 4, 8)).Data,
