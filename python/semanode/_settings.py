@@ -11,11 +11,15 @@ from semanode import _credentials, _endpoint
 from semanode._credentials import Path
 from semanode._endpoint import Endpoint
 from semanode._errors import InvalidRequest
+from semanode._secret import hide
 
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """Plain data, so that a client can be pickled. Paths are absolute."""
+    """Plain data, so that a client can be pickled. Paths are absolute.
+
+    Pass `token` and `token_file` through `hide` when you read them, because they may be plain strings.
+    """
 
     endpoints: tuple[Endpoint, ...]
     ca: str | None = None
@@ -23,7 +27,7 @@ class Settings:
     key: str | None = None
     server_name: str | None = None
     token: str | Callable[[], str] | None = field(default=None, repr=False)
-    token_file: str | None = None
+    token_file: str | None = field(default=None, repr=False)
 
     def __deepcopy__(self, memo: object) -> Settings:
         return self
@@ -57,8 +61,8 @@ def read(
     if key and not cert:
         raise InvalidRequest("key was given without its certificate: pass cert as well")
     if not token and not token_file:
-        token_file = _variable("SEMANODE_TOKEN_FILE")
-        token = _variable("SEMANODE_AUTH_TOKEN")
+        token_file = hide(_variable("SEMANODE_TOKEN_FILE"))
+        token = hide(_variable("SEMANODE_AUTH_TOKEN"))
     if token_file or not token:
         token = None
     elif not callable(token):

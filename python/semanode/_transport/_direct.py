@@ -20,6 +20,7 @@ from semanode._errors import SemaError
 from semanode._runtime import _clock, _green, _io_thread, _native, _process
 from semanode._runtime._limits import Limits
 from semanode._runtime._timeouts import DIRECT_PAUSE, DIRECT_TRY_TIME, ROUTE_LIFETIME, UNSUPPORTED_PAUSE
+from semanode._secret import SecretBytes
 from semanode._transport._blocking import BlockingConnection
 from semanode._transport._call import Call, Failed, headers_with
 from semanode._transport._nodes import Node, Nodes
@@ -98,7 +99,7 @@ class Direct:
         node = route.node
         token = self._token.read() if self._token else None
         body = call.body(0)
-        request = b"%s%d\r\n\r\n%s" % (route.request_start(call, token), len(body), body)
+        request = SecretBytes(b"%s%d\r\n\r\n%s" % (route.request_start(call, token), len(body), body))
 
         call.node = node.name
         tried.maybe_applied = True  # before the request is sent, because a signal handler may raise at any point
@@ -164,15 +165,15 @@ class _Route:
         self.idle = node.origin.idle_blocking
         self._limits = limits
         self._closed = False
-        self._request_starts: dict[tuple[str, str | None], bytes] = {}
+        self._request_starts: dict[tuple[str, str | None], SecretBytes] = {}
 
-    def request_start(self, call: Call[Any], token: str | None) -> bytes:
+    def request_start(self, call: Call[Any], token: str | None) -> SecretBytes:
         """Return the start of a call's request, up to the value of Content-Length."""
         key = call.path, token
         start = self._request_starts.get(key)
         if start is None:
             head = self.node.origin.head(call.method, call.path, headers_with(token))
-            start = self._request_starts[key] = head + b"\r\nContent-Length: "
+            start = self._request_starts[key] = SecretBytes(head + b"\r\nContent-Length: ")
         return start
 
     def take(self) -> BlockingConnection | None:

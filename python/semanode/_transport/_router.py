@@ -10,6 +10,7 @@ from semanode import _credentials
 from semanode._errors import InvalidRequest, Unauthenticated
 from semanode._runtime import _clock, _limits, _log, _timeouts
 from semanode._runtime._retry import Backoff, Budget
+from semanode._secret import hide
 from semanode._settings import Settings
 from semanode._transport._call import Call, Failed, headers_with
 from semanode._transport._nodes import Node, Nodes
@@ -24,7 +25,7 @@ class Router:
 
     def __init__(self, settings: Settings) -> None:
         self.nodes = Nodes(settings)
-        self.token = _credentials.token_source(settings.token, settings.token_file)
+        self.token = _credentials.token_source(hide(settings.token), hide(settings.token_file))
         self.budget = Budget()
         self._endpoints = frozenset(settings.endpoints)
         self._last_token: str | None = None
