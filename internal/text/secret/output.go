@@ -57,10 +57,12 @@ func FileError(err error) error {
 	return Error(err)
 }
 
+// hiddenError has no Unwrap method, because error reporters record the text of every error in a chain.
 type hiddenError struct {
 	text string
 	err  error
 }
 
-func (e *hiddenError) Error() string { return e.text }
-func (e *hiddenError) Unwrap() error { return e.err }
+func (e *hiddenError) Error() string        { return e.text }
+func (e *hiddenError) Is(target error) bool { return errors.Is(e.err, target) }
+func (e *hiddenError) As(target any) bool   { return errors.As(e.err, target) }
