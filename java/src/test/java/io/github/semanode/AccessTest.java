@@ -4,8 +4,11 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.nio.file.StandardCopyOption.ATOMIC_MOVE;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
+import static org.assertj.core.api.Assertions.catchThrowable;
 import static org.junit.jupiter.api.TestInstance.Lifecycle.PER_CLASS;
 
+import java.io.PrintWriter;
+import java.io.StringWriter;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.MessageDigest;
@@ -13,6 +16,7 @@ import java.time.Duration;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.StringJoiner;
+import org.assertj.core.api.ThrowableAssert.ThrowingCallable;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
@@ -125,6 +129,42 @@ class AccessTest {
             first.tryAcquire(Await.LIMIT).orElseThrow().close();
             second.tryAcquire(Await.LIMIT).orElseThrow().close();
         }
+    }
+
+    @Test
+    void printedObjectsOmitTheToken() throws Exception {
+        Sema.Builder builder = builder().token(newToken);
+        try (Sema sema = builder.build()) {
+            NamedLock lock = sema.lock("billing/printed");
+            try (Hold hold = lock.tryAcquire(Await.LIMIT).orElseThrow()) {
+                assertThat(List.of(builder, sema, lock, hold).toString()).doesNotContain(newToken);
+            }
+        }
+    }
+
+    @Test
+    void stackTracesOmitTheToken() throws Exception {
+        String unlisted = pki.token("unlisted");
+        try (Sema sema = builder().token(unlisted).build()) {
+            NamedLock lock = sema.lock("billing/1");
+            assertOmits(unlisted, UnauthenticatedException.class, () -> lock.tryAcquire(Await.LIMIT));
+            assertOmits(unlisted, UnauthenticatedException.class, () -> sema.get("billing/1"));
+        }
+        try (Sema sema = builder().token(newToken).build()) {
+            NamedLock lock = sema.lock("shipping/1");
+            assertOmits(newToken, DeniedException.class, () -> lock.tryAcquire(Await.LIMIT));
+            assertOmits(newToken, DeniedException.class, () -> sema.get("shipping/1"));
+        }
+        assertOmits(newToken, InvalidRequestException.class, builder().token(newToken + "!")::build);
+        assertOmits(newToken, InvalidRequestException.class, builder().tokenFile(Path.of(newToken))::build);
+    }
+
+    private static void assertOmits(String token, Class<? extends SemaException> type, ThrowingCallable call) {
+        Throwable error = catchThrowable(call);
+        assertThat(error).isInstanceOf(type);
+        StringWriter trace = new StringWriter();
+        error.printStackTrace(new PrintWriter(trace));
+        assertThat(trace.toString()).doesNotContain(token);
     }
 
     private Sema.Builder builder() {
