@@ -38,7 +38,7 @@ type chaosRun struct {
 }
 
 // workloadNames lists the values of the flag -workloads.
-var workloadNames = []string{"busy", "idle", "large-client", "extreme", "far", "http", "multi-lock", "cutoff", "mixed"}
+var workloadNames = []string{"busy", "idle", "large-client", "extreme", "far", "http", "multi-lock", "cutoff", "brief", "mixed"}
 
 // workloads returns the workloads that a run belongs to.
 func (r chaosRun) workloads() (names []string) {
@@ -48,7 +48,7 @@ func (r chaosRun) workloads() (names []string) {
 		return []string{"mixed"}
 	}
 	for i, is := range []bool{!w.Idle && w.Locks == 0 && !w.Extreme && !far, w.Idle, w.Locks > 0, w.Extreme, far, w.HTTPWorkers > 0,
-		w.MultiLocks, w.Cutoffs} {
+		w.MultiLocks, w.Cutoffs, r.opts.HasBriefHolders()} {
 		if is {
 			names = append(names, workloadNames[i])
 		}
@@ -134,6 +134,11 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 			Faults: append(testcluster.Faults(), mistakes...)}}
 	}
 	clockTokens := options{Tune: func(cfg *cluster.Config) { cfg.ClockTokens = true }}
+	brief := func(name string, length, gap time.Duration, faults []testcluster.Fault) chaosRun {
+		return chaosRun{name, testcluster.WithBriefHolders(chaos{Duration: length, Gap: gap, Faults: faults,
+			Options: options{Tune: testcluster.UnevenLogs}, Workload: workload{Clients: 3}})}
+	}
+	lagFaults := []testcluster.Fault{testcluster.LagFault(), fault(t, "kill"), fault(t, "transfer"), fault(t, "reorder")}
 	profiles := map[string][]chaosRun{
 		"clock-tokens": {
 			{"clock tokens", chaos{Duration: 10 * time.Minute, Gap: 8 * time.Second, Options: clockTokens,
@@ -151,6 +156,8 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 			{"default", chaos{Duration: 15 * time.Minute, Gap: 8 * time.Second, Workload: workload{Think: time.Second, Semaphores: 3}}},
 			{"multi-lock", chaos{Duration: 10 * time.Minute, Gap: 8 * time.Second, Workload: multi(workload{Think: time.Second})}},
 			mixedFast,
+			brief("brief holders", 5*time.Minute, 8*time.Second, testcluster.Faults()),
+			brief("lagging follower", 15*time.Minute, 15*time.Second, lagFaults),
 			{"http", chaos{Duration: 10 * time.Minute, Gap: 8 * time.Second, Workload: overHTTP(workload{Think: time.Second})}},
 			{"http, far", chaos{Duration: 10 * time.Minute, Gap: 15 * time.Second, Options: options{MinLatency: 50 * time.Millisecond, MaxLatency: 150 * time.Millisecond, ElectionTimeout: 3 * time.Second},
 				Workload: overHTTP(workload{})}},

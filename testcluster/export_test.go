@@ -20,6 +20,15 @@ func Mixed(opts ChaosOptions, required feature.Set) ChaosOptions {
 // IsMixed reports whether o is a result of [Mixed].
 func (o ChaosOptions) IsMixed() bool { return o.mix != nil }
 
+// WithBriefHolders returns opts for a run in which the clients also contend for a lock that they hold for milliseconds.
+func WithBriefHolders(opts ChaosOptions) ChaosOptions {
+	opts.briefHolders = 2
+	return opts
+}
+
+// HasBriefHolders reports whether o is a result of [WithBriefHolders].
+func (o ChaosOptions) HasBriefHolders() bool { return o.briefHolders > 0 }
+
 // Features returns what took effect in the run.
 func (r ChaosReport) Features() feature.Coverage { return r.features }
 
