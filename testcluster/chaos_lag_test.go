@@ -46,7 +46,7 @@ func injectLag(c *Cluster, on string, chance *rand.Rand) Injury {
 			liftBlock := c.net.Impose(block)
 			writeBacklog(ctx, c, on)
 			wakeup.Sleep(ctx, upTo(time.Second)) // the node may compact entries that it could not acknowledge
-			c.net.ResetDialled(eitherWay) // discards the blocked responses
+			c.net.ResetDialled(eitherWay)        // discards the blocked responses
 			liftBlock()
 		}
 	})
