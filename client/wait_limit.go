@@ -1,0 +1,34 @@
+package client
+
+import (
+	"context"
+	"errors"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/internal/retry"
+)
+
+// withWaitLimit returns the context that limits an acquire. wait is false for a call that does not queue.
+func (o LockOptions) withWaitLimit(ctx context.Context, wait bool) (context.Context, context.CancelFunc) {
+	switch {
+	case o.Wait == 0:
+		return ctx, func() {}
+	case wait:
+		return context.WithTimeout(ctx, o.Wait)
+	default: // a short Wait, which was chosen for the queue, must not make the call fail during a failover
+		return context.WithTimeout(ctx, max(o.Wait, retry.MaxResponseTime))
+	}
+}
+
+// tryError returns the error for a call that does not queue. If the call reached its limit and the cluster returned
+// during the cleanup, err describes a holder. The cause of the failure was the outage, however, so the result does not
+// match [sema.ErrHeld]. ctx is the caller's context.
+func tryError(ctx context.Context, err error) error {
+	var held *sema.HeldError
+	reachedLimit := errors.As(err, &held) && held.Cause != nil && ctx.Err() == nil
+	if reachedLimit {
+		return apierror.WithKind(sema.ErrNoLeader, held.Cause)
+	}
+	return err
+}
