@@ -114,6 +114,20 @@ func TestGoGuideExcerpts(t *testing.T) {
 	}
 }
 
+func TestAdoptionGuideShowsTestedCode(t *testing.T) {
+	t.Chdir(root)
+	blocks := codeBlock.FindAllString(read(t, "docs/guides/adopting.md"), -1)
+	if len(blocks) == 0 {
+		t.Fatal("found no code block")
+	}
+	for _, block := range blocks {
+		excerpt := strings.TrimSuffix(strings.TrimPrefix(block, "```go"), "```")
+		if !strings.Contains(read(t, "examples/adopting_test.go"), excerpt) {
+			t.Errorf("examples/adopting_test.go does not contain this excerpt:%s", excerpt)
+		}
+	}
+}
+
 // nodePackages orders the packages in cluster/internal, which docs/internals/architecture.md does not list.
 var nodePackages = []string{"metrics", "diskspace", "leader", "history", "waiters", "watch", "capacity", "datadir",
 	"consensus", "disklog"}
