@@ -38,6 +38,23 @@ func TestReadmePrograms(t *testing.T) {
 	}
 }
 
+// One command runs all of the guide's tests that need a database. It would pass even if it selected none of them.
+func TestSimulationGuideCommandSelectsDatabaseTests(t *testing.T) {
+	t.Chdir(root)
+	page := read(t, "docs/guides/simulation.md")
+	command := regexp.MustCompile(`(?m)^TEST_DSN=.* go test(?:.* -run[ =](\S+))?`).FindStringSubmatch(page)
+	tests := regexp.MustCompile(`func (Test\w+).*\n.*"TEST_DSN"`).FindAllStringSubmatch(page, -1)
+	if command == nil || len(tests) < 2 {
+		t.Fatalf("found the command %q and %d tests, want a command and at least 2 tests", command, len(tests))
+	}
+	selection := regexp.MustCompile(strings.Trim(command[1], `'"`))
+	for _, test := range tests {
+		if name := test[1]; !selection.MatchString(name) {
+			t.Errorf("%q does not run %s", command[0], name)
+		}
+	}
+}
+
 // Each figure in the README's summary of the benchmarks is a median on the benchmark page.
 func TestReadmeFiguresMatchBenchmarks(t *testing.T) {
 	t.Chdir(root)
