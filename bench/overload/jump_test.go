@@ -196,6 +196,27 @@ func TestPageDescribesCoresAndSkippedHolders(t *testing.T) {
 	}
 }
 
+func TestJumpTableShowsRunsOnlyIfRepeated(t *testing.T) {
+	for _, test := range []struct {
+		runs []jumpRun
+		row  string
+	}{
+		{[]jumpRun{{}}, "| etcd | 0 | 0 | 0 | – |"},
+		{[]jumpRun{{}, {Losses: busy.Losses{Gone: 1}}}, "| etcd | 2 | 0 | 1 | 0 reported, 1 gone | – |"},
+	} {
+		text := results{Jumps: []jump{{System: busy.Etcd, Runs: test.runs}}}.jumpTable().markdown()
+		if !strings.Contains(text, test.row) {
+			t.Errorf("the table does not contain %q:\n%s", test.row, text)
+		}
+		repeated := len(test.runs) > 1
+		for _, word := range []string{"runs", "median"} {
+			if got := strings.Contains(text, word); got != repeated {
+				t.Errorf("the table contains %q: got %v, want %v:\n%s", word, got, repeated, text)
+			}
+		}
+	}
+}
+
 func TestMedianCountsUnservedRunsAsSlowest(t *testing.T) {
 	served := func(d time.Duration) jumpRun { return jumpRun{Point: point{Settled: &d}} }
 	for want, runs := range map[string][]jumpRun{

@@ -162,8 +162,8 @@ func testCommand(t *testing.T, semanode string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, text := range []string{"| Sema, gRPC | 3 |", "| Sema, gRPC | 0 reported, 0 gone |", "| SIGKILL of the leader |",
-		"(page-p99.svg)", "--max-memory 2GiB", "| Sema, gRPC, mutual TLS, leader killed | 1 | 1 | 0 |"} {
+	for _, text := range []string{"| Sema, gRPC | 3 |", "| Sema, gRPC | 0 |", "| SIGKILL of the leader |",
+		"(page-p99.svg)", "--max-memory 2GiB", "| Sema, gRPC, mutual TLS, leader killed | 1 | 0 |"} {
 		if !bytes.Contains(page, []byte(text)) {
 			t.Errorf("the page does not contain %q:\n%s", text, page)
 		}

@@ -110,7 +110,7 @@ func (r results) holderTable() table {
 	return t
 }
 
-// jumpTable has a row for each kind of jump.
+// jumpTable has a row for each kind of jump. It has a column for the number of runs only if some jump was repeated.
 func (r results) jumpTable() table {
 	t := table{{"jump", "runs", "with an election", "with a lost lock", "lost in Go", "in Python", "in TypeScript", "median all served"}}
 	for _, j := range r.Jumps {
@@ -119,6 +119,16 @@ func (r results) jumpTable() table {
 				count(j.countRuns(jumpRun.lostLock)), lossesText(j.goLosses()), lossesText(j.scriptLosses(busy.Python)),
 				lossesText(j.scriptLosses(busy.TypeScript)), seconds(j.medianSettled())})
 		}
+	}
+	repeated := slices.ContainsFunc(r.Jumps, func(j jump) bool { return len(j.Runs) > 1 })
+	if repeated {
+		return t
+	}
+	header := t[0]
+	header[len(header)-1] = "all served"
+	runs := slices.Index(header, "runs")
+	for i, row := range t {
+		t[i] = slices.Delete(row, runs, runs+1)
 	}
 	return t
 }
@@ -205,6 +215,9 @@ func seconds(d *time.Duration) string {
 func lossesText(l *busy.Losses) string {
 	if l == nil {
 		return "–"
+	}
+	if l.Reported == 0 && l.Gone == 0 && l.Unchecked == 0 {
+		return "0"
 	}
 	text := fmt.Sprintf("%d reported, %d gone", l.Reported, l.Gone)
 	if l.Unchecked > 0 {
