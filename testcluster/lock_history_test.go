@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster/internal/lockhistory"
 )
@@ -71,6 +72,40 @@ func TestLockHistoryOfBusyName(t *testing.T) {
 			if _, err := log.Check(h); err == nil || !strings.Contains(err.Error(), tc.want) {
 				t.Errorf("Check returned %v, want an error with %q", err, tc.want)
 			}
+		}
+	})
+}
+
+// See "Locks that were lost" in docs/operating/history.md.
+func TestLockLostInOutageIsRecordedAsReleased(t *testing.T) {
+	testutil.Slow(t)
+	Run(t, Options{Nodes: 1}, func(t *testing.T, c *Cluster) {
+		id := c.Leader().ID()
+		lock, err := c.Client().Lock(t.Context(), "job", client.LockOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Kill(id)
+		<-lock.Context().Done()
+		c.Start(id)
+		c.Leader()
+		if err := lock.Unlock(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		applied, err := c.settle()
+		if err != nil {
+			t.Fatal(err)
+		}
+		h, err := c.machines[0].readHistory(applied)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var ends []sema.EndCause
+		for _, record := range h.Records {
+			ends = append(ends, record.End)
+		}
+		if want := []sema.EndCause{sema.EndReleased}; !slices.Equal(ends, want) {
+			t.Errorf("the locks ended as %v, want %v", ends, want)
 		}
 	})
 }
