@@ -25,9 +25,12 @@ func (o LockOptions) withWaitLimit(ctx context.Context, wait bool) (context.Cont
 // during the cleanup, err describes a holder. The cause of the failure was the outage, however, so the result does not
 // match [sema.ErrHeld]. ctx is the caller's context.
 func tryError(ctx context.Context, err error) error {
+	reachedLimit := errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil
+	if !reachedLimit {
+		return err
+	}
 	var held *sema.HeldError
-	reachedLimit := errors.As(err, &held) && held.Cause != nil && ctx.Err() == nil
-	if reachedLimit {
+	if errors.As(err, &held) {
 		return apierror.WithKind(sema.ErrNoLeader, held.Cause)
 	}
 	return err
