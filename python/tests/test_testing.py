@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import subprocess
+import sys
 import time
 from datetime import timedelta
+from pathlib import Path
 
 import pytest
 from nodes import Nodes
@@ -41,6 +44,29 @@ def test_clients_see_the_same_semaphores(fake: FakeCluster) -> None:
             pytest.fail("two clients hold the lock")
         with FakeCluster().client().lock("a", wait=0):
             pass
+
+
+PATCHED_SLEEP = """
+from unittest.mock import patch
+from semanode import LockHeld
+from semanode.testing import FakeCluster
+
+fake = FakeCluster()
+with patch("asyncio.sleep") as sleep, fake.client().lock("a", owner="rival"):
+    try:
+        with fake.client().lock("a", wait=1):
+            print("acquired")
+    except LockHeld:
+        print("held")
+sleep.assert_not_called()
+"""
+
+
+def test_wait_ends_while_asyncio_sleep_is_patched() -> None:
+    # The program has its own process, because a spinning I/O thread would block all later tests.
+    root = Path(semanode.__file__).parent.parent
+    output = subprocess.check_output([sys.executable, "-c", PATCHED_SLEEP], cwd=root, text=True, timeout=60)
+    assert output == "held\n"
 
 
 def test_advance_keeps_renewed_locks(fake: FakeCluster) -> None:
