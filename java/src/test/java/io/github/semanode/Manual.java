@@ -83,6 +83,9 @@ public final class Manual implements AutoCloseable {
     Manual(Path dir) throws IOException {
         for (String page : PAGES) {
             for (MatchResult block : BLOCK.matcher(read(page)).results().toList()) {
+                if (block.group(1).contains("mockStatic")) {
+                    continue; // consumers/mockito/check runs it, because Mockito rewrites classes for the whole JVM
+                }
                 Matcher declared = CLASS.matcher(block.group(1));
                 String name = declared.find() ? declared.group(1) : "Example" + (examples.size() + 1);
                 examples.add(new Example(name, block.group(1)));
