@@ -18,4 +18,5 @@ export {
 } from "./errors.js";
 export * as fence from "./fence/index.js";
 export type { AcquiredLock, Lock } from "./lock.js";
+export type { Work } from "./locks.js";
 export type * from "./types.js";

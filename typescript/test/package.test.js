@@ -16,7 +16,8 @@ const pages = ["../docs/clients/typescript.md", "../docs/guides/scheduled-jobs.m
 const manual = pages.map((path) => readFileSync(join(source, path), "utf8")).join("\n");
 const blocks = (language) =>
   [...manual.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, "gms"))].map((m) => m[1]);
-const [quickStart, ...laterExamples] = blocks("ts");
+const jestMock = blocks("ts").find((text) => text.includes("jest.spyOn"));
+const [quickStart, ...laterExamples] = blocks("ts").filter((text) => text !== jestMock);
 const clientSetup = /^.*?new Client\(\);\n/s.exec(quickStart)[0];
 const examples = [quickStart, ...laterExamples.map((text) => clientSetup + text)];
 const quickStartOutput = /^writing under token \d+$/m;
@@ -135,6 +136,26 @@ describe("the installed package", { concurrency: 4 }, () => {
     }
   });
 
+  test("type-checks the manual's mock and test node, and runs them in Jest", async () => {
+    // Jest has its own manifest, because an install from Git downloads the package's development tools.
+    const dir = join(project, "jest");
+    cpSync(join(source, "test/jest"), dir, { recursive: true });
+    await run(dir, ["npm", "ci", "--include=dev", "--ignore-scripts"]);
+
+    const [, deposit] = /^```ts\n(.*?)^```/ms.exec(readFileSync(join(source, "../docs/guides/fencing.md"), "utf8"));
+    const application = await transform(`${clientSetup}${deposit}export { client, deposit };`, { format: "cjs" });
+    writeFileSync(join(dir, "application.js"), application.code);
+    const nodeExample = laterExamples.find((text) => text.includes("startNode"));
+    const files = {
+      "jest/mock.ts": jestMock,
+      "jest/node.spec.ts": nodeExample.replace("node:test", "@jest/globals"),
+    };
+    await compile("jest", files, { skipLibCheck: true });
+
+    const report = await run(dir, [process.execPath, "node_modules/jest/bin/jest.js", "--runInBand", "--json"]);
+    assert.equal(JSON.parse(report).numPassedTestSuites, 2);
+  });
+
   test("runs the election recipe, which campaigns again after a loss", async () => {
     const [, recipe] = /^```ts\n(.*?)^```/ms.exec(readFileSync(join(source, "../docs/guides/recipes.md"), "utf8"));
     const program = `${recipe}
@@ -239,6 +260,8 @@ test("the tarball has a project URL and a README, and runs the quick start", asy
   assert.match(JSON.parse(readFileSync(join(source, "package.json"), "utf8")).homepage, /^https:/);
 });
 
-test("the lockfile names no registry", () => {
-  assert.doesNotMatch(readFileSync(join(source, "package-lock.json"), "utf8"), /"resolved"/);
+test("the lockfiles name no registry", () => {
+  for (const dir of [".", "test/jest", "test/layers"]) {
+    assert.doesNotMatch(readFileSync(join(source, dir, "package-lock.json"), "utf8"), /"resolved"/, dir);
+  }
 });
