@@ -9,7 +9,7 @@ import (
 )
 
 // A member that is frozen or partitioned does not close its connections, so the waits that it forwarded appear to be
-// connected. A grant sent to one of them would be lost, but could not be revoked, and would block the lock for its
+// connected. A grant sent to one of them would be lost, but could not be undone, and would block the lock for its
 // whole TTL. The leader therefore ends these calls as if their connection had broken. If the member recovers, its
 // clients receive the error and resume with the same attempt.
 

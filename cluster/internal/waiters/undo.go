@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// This file cancels the tickets and revokes the grants of clients that did not resume. See [Registry]
+// This file cancels the tickets and undoes the grants of clients that did not resume. See [Registry]
 // for why that is safe.
 
 // A ProposeFunc proposes a command and later calls then with its result. If the proposal queue is full,
@@ -36,7 +36,7 @@ func (ws *Registry) UndoDeparted(now time.Time, propose ProposeFunc) {
 	}
 }
 
-// undo proposes to cancel an attempt's ticket or revoke its grant. It forgets an attempt that has
+// undo proposes to cancel an attempt's ticket or undo its grant. It forgets an attempt that has
 // neither. It returns false if the proposal queue is full. ws.mu is held.
 func (ws *Registry) undo(id sema.Attempt, w *waiter, propose ProposeFunc) bool {
 	switch {
