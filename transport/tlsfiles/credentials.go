@@ -22,7 +22,7 @@ func (c *fileCredentials) ClientHandshake(ctx context.Context, authority string,
 	if c.serverName != "" {
 		authority = c.serverName
 	}
-	conn, info, err := credentials.NewTLS(c.files.Current()).ClientHandshake(ctx, authority, raw)
+	conn, info, err := credentials.NewTLS(c.files.current.Load().client).ClientHandshake(ctx, authority, raw)
 	if err != nil {
 		return nil, nil, err
 	}
