@@ -103,19 +103,19 @@ func TestFromEnvNamesInvalidVariablesAndHidesSecrets(t *testing.T) {
 	t.Chdir(t.TempDir())
 	token := string(access.NewToken())
 	for want, all := range map[string]variables{
-		`SEMANODE_ENDPOINTS "a": want HOST:PORT,... (missing port`: {"ENDPOINTS": "a"},
-		`SEMANODE_ENDPOINTS "a:1,": want HOST:PORT,... without`:    {"ENDPOINTS": "a:1,"},
-		`SEMANODE_ENDPOINTS "a:1": want each address only once`:    {"ENDPOINTS": "a:1,a:1"},
-		"want addresses without a user name or password":           {"ENDPOINTS": "me:hunter2@a:1"},
-		"want a CA file in SEMANODE_TLS_CA":                        {"ENDPOINTS": "https://a:1"},
-		"invalid SEMANODE_ENDPOINTS":                               {"ENDPOINTS": token},
-		"require SEMANODE_TLS_CA":                                  {"TLS_SERVER_NAME": "node.sema"},
-		"SEMANODE_TLS_KEY): CA certificate: open missing.pem":      {"TLS_CA": "missing.pem"},
-		"unexpanded variable":                                      {"TLS_CA": "$HOME/ca.pem"},
-		"SEMANODE_AUTH_TOKEN: invalid token":                       {"AUTH_TOKEN": "hunter2"},
-		"SEMANODE_TOKEN_FILE: token file":                          {"TOKEN_FILE": "missing"},
-		"want the name of a file, but the value is":                {"TOKEN_FILE": token},
-		`SEMANODE_USE_PROXY "maybe": want true or false`:           {"USE_PROXY": "maybe"},
+		"an endpoint cannot have a path":                        {"ENDPOINTS": "https://a/sema"},
+		`SEMANODE_ENDPOINTS "a:1,": want HOST:PORT,... without`: {"ENDPOINTS": "a:1,"},
+		`SEMANODE_ENDPOINTS "a:1": want each address only once`: {"ENDPOINTS": "a:1,a:1"},
+		"want addresses without a user name or password":        {"ENDPOINTS": "me:hunter2@a:1"},
+		"want a CA file in SEMANODE_TLS_CA":                     {"ENDPOINTS": "https://a:1,b:2"},
+		"invalid SEMANODE_ENDPOINTS":                            {"ENDPOINTS": token},
+		"require SEMANODE_TLS_CA":                               {"TLS_SERVER_NAME": "node.sema"},
+		"SEMANODE_TLS_KEY): CA certificate: open missing.pem":   {"TLS_CA": "missing.pem"},
+		"unexpanded variable":                                   {"TLS_CA": "$HOME/ca.pem"},
+		"SEMANODE_AUTH_TOKEN: invalid token":                    {"AUTH_TOKEN": "hunter2"},
+		"SEMANODE_TOKEN_FILE: token file":                       {"TOKEN_FILE": "missing"},
+		"want the name of a file, but the value is":             {"TOKEN_FILE": token},
+		`SEMANODE_USE_PROXY "maybe": want true or false`:        {"USE_PROXY": "maybe"},
 	} {
 		setVariables(t, all)
 		_, err := client.FromEnv()

@@ -50,7 +50,7 @@ type address struct{ endpoint, addr string }
 func newResolver(cfg Config, onResolved func([]address)) *nameResolver {
 	n := &nameResolver{lookup: cfg.LookupHost, onResolved: onResolved,
 		known: map[string][]netip.Addr{}, pending: map[string]chan []netip.Addr{}}
-	for _, endpoint := range cfg.Endpoints {
+	for _, endpoint := range cfg.addresses() {
 		host, _, _ := net.SplitHostPort(endpoint) // already validated
 		if _, err := netip.ParseAddr(host); err != nil {
 			n.known[endpoint] = nil

@@ -44,8 +44,8 @@ func TestPathsAndAddressesAreNormalized(t *testing.T) {
 	for args, want := range map[string]string{
 		"serve --data-dir " + link:                    "symbolic link to nowhere, which does not exist",
 		"serve --data-dir $HOME/x":                    `invalid data-dir "$HOME/x": the path contains an unexpanded variable`,
-		"get a --endpoints https://n1:7362":           "--tls-ca",
-		"get a --endpoints n1":                        `invalid Endpoints[0] "n1": want host:port, with a port from 1 to 65535 (missing port: use n1:PORT)`,
+		"get a --endpoints https://n1:7362,n2":        "--tls-ca",
+		"get a --endpoints https://n1/sema":           "an endpoint cannot have a path",
 		`get a --endpoints "n1":1`:                    `invalid host`,
 		"serve --peers n1=:7373":                      "missing host",
 		"snapshot inspect ~nobody-of-this-name/x":     "cannot expand ~nobody-of-this-name",

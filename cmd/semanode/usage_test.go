@@ -48,7 +48,7 @@ func TestUsageErrors(t *testing.T) {
 		{"zero rpc-timeout", []string{"get", "a", "--rpc-timeout", "0s"}, []string{`invalid rpc-timeout "0s"`}},
 		{"no endpoints", []string{"get", "a", "--endpoints", ""}, []string{"Endpoints["}},
 		{"empty endpoint", []string{"get", "a", "--endpoints", "127.0.0.1:1,"}, []string{"Endpoints["}},
-		{"no port", []string{"get", "a", "--endpoints", "127.0.0.1"}, []string{"Endpoints[", "127.0.0.1"}},
+		{"empty port", []string{"get", "a", "--endpoints", "127.0.0.1:"}, []string{"Endpoints[", "127.0.0.1"}},
 		{"no such port", []string{"ui", "--port", "65536"}, []string{`invalid port "65536": want 0 to 65535`}},
 		{"unknown mode", []string{"bench", "--mode", "spin"}, []string{`"spin"`, "want cycle or handoff or poll"}},
 		{"bench values too low", []string{"bench", "--workers", "0", "--duration", "0s", "--warmup", "-1s", "--rate", "-1", "--clients", "0", "--timeout", "0s", "--rpc-timeout", "0s"},

@@ -15,6 +15,8 @@ import (
 // defaultHost is used to dial an address without a host.
 const defaultHost = "127.0.0.1"
 
+var errMissingPort = errors.New("missing port")
+
 // Dial parses an address to connect to. ":7362" means a port of this machine.
 func Dial(text string) (string, error) {
 	a, err := parse(text)
@@ -84,9 +86,15 @@ func Loopback(host string) bool {
 var schemes = map[string]bool{"http": false, "https": true, "grpc": false, "grpcs": true, "tcp": false, "tls": true, "dns": false}
 
 // Secure reports whether an address was written as a URL whose scheme means TLS.
-func Secure(text string) bool {
-	scheme, _, _ := strings.Cut(strings.TrimSpace(text), "://")
-	return schemes[strings.ToLower(scheme)]
+func Secure(text string) bool { return schemes[schemeOf(text)] }
+
+// schemeOf returns the scheme of a URL in lower case, or "" if text has none.
+func schemeOf(text string) string {
+	scheme, _, found := strings.Cut(strings.TrimSpace(text), "://")
+	if !found {
+		return ""
+	}
+	return strings.ToLower(scheme)
 }
 
 func withoutScheme(text string) string {
@@ -182,5 +190,5 @@ func withoutBrackets(addr string) (host, port string, err error) {
 	case isNumber(addr):
 		return "", "", fmt.Errorf("missing host: use HOST:%s", addr)
 	}
-	return "", "", fmt.Errorf("missing port: use %s:PORT", addr)
+	return "", "", fmt.Errorf("%w: use %s:PORT", errMissingPort, addr)
 }

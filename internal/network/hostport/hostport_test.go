@@ -89,3 +89,28 @@ func TestLoopback(t *testing.T) {
 		}
 	}
 }
+
+func TestEndpoint(t *testing.T) {
+	for text, want := range map[string]string{
+		"n1": "n1:7362", " n1:1 ": "n1:1", ":1": "127.0.0.1:1", "[::1]": "[::1]:7362", "https": "https:7362", "localhost.": "localhost:7362",
+		"http://n1": "n1:80", "HTTPS://n1/": "n1:443", "https://[::1]": "[::1]:443", "https://n1:1": "n1:1",
+		"grpc://n1": "n1:7362", "grpcs://n1": "n1:7362", "tls://n1": "n1:7362", "tcp://n1": "n1:7362", "dns:///n1": "n1:7362",
+		// These are errors.
+		"": "", "https://": "", "7362": "", "n1:": "", "n1:0": "", "::1": "", "*": "", "ftp://n1": "", "https:/n1": "",
+		"https://n1/sema": "", "https://n1:1/sema": "", "https://n1?a": "", "https://me@n1": "", "http://https://n1": "",
+	} {
+		if got, err := hostport.Endpoint(text); got != want || (err != nil) != (want == "") {
+			t.Errorf("Endpoint(%q) is %q, %v; want %q", text, got, err, want)
+		}
+	}
+}
+
+func TestSecure(t *testing.T) {
+	for text, want := range map[string]bool{
+		"https://n1": true, " GRPCS://n1": true, "tls://n1:1": true, "http://n1": false, "n1:443": false, "tls": false,
+	} {
+		if got := hostport.Secure(text); got != want {
+			t.Errorf("Secure(%q) is %v", text, got)
+		}
+	}
+}

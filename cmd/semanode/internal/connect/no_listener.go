@@ -15,6 +15,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 	"github.com/semanode/sema/internal/host/errno"
+	"github.com/semanode/sema/internal/network/hostport"
 )
 
 // The client retries refused connections, because they are normal while a node restarts. A user who has
@@ -98,8 +99,12 @@ func findNoListener(ctx context.Context, endpoints string) *NoListenerError {
 		}
 		absent.unknown = ""
 		for endpoint := range strings.SplitSeq(endpoints, ",") {
+			addr, err := hostport.Endpoint(endpoint)
+			if err != nil {
+				return nil // the client reports it
+			}
 			dialer := net.Dialer{Timeout: NoListenerAfter}
-			conn, err := dialer.DialContext(ctx, "tcp", strings.TrimSpace(endpoint))
+			conn, err := dialer.DialContext(ctx, "tcp", addr)
 			if err == nil {
 				conn.Close()
 			}

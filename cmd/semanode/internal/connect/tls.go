@@ -8,6 +8,7 @@ import (
 
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/internal/network/hostport"
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 
@@ -25,13 +26,16 @@ func (t *tlsFlags) add(cmd *cobra.Command) {
 // apply adds the TLS credentials to cfg. The files are reloaded on change until c is closed,
 // because a command may run for days.
 func (t *tlsFlags) apply(cfg *client.Config, c *Conn) (err error) {
-	if t.ca == "" {
+	systemCAs := t.ca == "" && hostport.AllSecure(cfg.Endpoints)
+	if t.ca == "" && !systemCAs {
 		if t.cert != "" || t.key != "" || t.serverName != "" {
-			return exit.Usagef("--tls-cert, --tls-key and --tls-server-name require --tls-ca, which enables TLS")
+			return exit.Usagef("--tls-cert, --tls-key and --tls-server-name require --tls-ca or https:// endpoints, which enable TLS")
 		}
 		return nil
 	}
-	c.TLS, err = tlsfiles.Open(tlsfiles.Config{Cert: t.cert, Key: t.key, CA: t.ca, Use: tlsfiles.Client, Logger: cfg.Logger})
+	c.TLS, err = tlsfiles.Open(tlsfiles.Config{
+		Cert: t.cert, Key: t.key, CA: t.ca, SystemCAs: systemCAs, Use: tlsfiles.Client, Logger: cfg.Logger,
+	})
 	if err != nil {
 		return fmt.Errorf("TLS (--tls-ca, --tls-cert, --tls-key): %w", err)
 	}

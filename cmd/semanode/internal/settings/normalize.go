@@ -57,9 +57,10 @@ func (s *Sources) readAddresses(f *pflag.Flag, value string, ids bool) (string, 
 	case "raft-addr", "grpc-addr", "metrics-addr", "pprof-addr":
 		as = hostport.Listen
 	case "endpoints":
-		as = hostport.Dial
+		as = normalizeEndpoint
 	}
 	items := shelltext.SplitList(value)
+	schemeEnablesTLS := f.Name == "endpoints" && hostport.AllSecure(items)
 	for i, item := range items {
 		id, text, found := strings.Cut(item, "=")
 		if !ids {
@@ -85,17 +86,26 @@ func (s *Sources) readAddresses(f *pflag.Flag, value string, ids bool) (string, 
 		case s.addressErrs[f.Name] == nil:
 			s.addressErrs[f.Name] = err
 		}
-		if hostport.Secure(text) && s.tlsAddr == "" {
+		if hostport.Secure(text) && !schemeEnablesTLS && s.tlsAddr == "" {
 			s.tlsAddr = text
 		}
 	}
 	return strings.Join(items, ","), nil
 }
 
-// checkTLSScheme rejects an address whose scheme implies TLS if no flag enables TLS.
+// normalizeEndpoint keeps a TLS scheme, without which the client could connect in plaintext.
+func normalizeEndpoint(text string) (string, error) {
+	addr, err := hostport.Endpoint(text)
+	if err == nil && hostport.Secure(text) {
+		return text, nil
+	}
+	return addr, err
+}
+
+// checkTLSScheme rejects an address whose scheme implies TLS if nothing enables TLS for the whole client.
 func (s *Sources) checkTLSScheme(flags *pflag.FlagSet) error {
 	if ca := flags.Lookup("tls-ca"); s.tlsAddr == "" || ca == nil || ca.Value.String() != "" {
 		return nil
 	}
-	return fmt.Errorf("invalid endpoints %q: this scheme requires TLS: set --tls-ca", output.Clip(s.tlsAddr))
+	return fmt.Errorf("invalid endpoints %q: this scheme requires TLS: use it for all endpoints, or set --tls-ca", output.Clip(s.tlsAddr))
 }

@@ -34,7 +34,7 @@ const (
 type Sources struct {
 	byFlag      map[string]string // by flag, such as "$SEMANODE_ID" or "semanode.yaml:3"; absent for defaults
 	addressErrs map[string]error  // by flag: why its address is invalid
-	tlsAddr     string            // the first address with a scheme that implies TLS, such as https
+	tlsAddr     string            // the first address whose scheme implies TLS, but does not enable it
 	Warnings    []string          // for nodes to log, and for config check to print
 	env         func(string) string
 	base        string // directory of the config file, while its paths are read

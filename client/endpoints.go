@@ -1,0 +1,97 @@
+package client
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/network/hostport"
+	"github.com/semanode/sema/internal/text/secret"
+	"github.com/semanode/sema/internal/wire"
+)
+
+// parseEndpoint returns the host:port for an element of [Config.Endpoints]. It does not accept the abbreviations of the
+// command line, such as ":7362".
+func parseEndpoint(text string) (addr string, ok bool) {
+	isURL := strings.Contains(text, "://")
+	hasPort := strings.Contains(text, ":") && !strings.HasSuffix(text, "]")
+	if hasPort && !isURL {
+		return text, wire.ValidAddr(text)
+	}
+	addr, err := hostport.Endpoint(text)
+	return addr, err == nil
+}
+
+// addresses returns the host:port of each endpoint. c must be valid.
+func (c Config) addresses() []string {
+	addrs := make([]string, len(c.Endpoints))
+	for i, text := range c.Endpoints {
+		addrs[i], _ = parseEndpoint(text)
+	}
+	return addrs
+}
+
+func (c Config) validateEndpoints() (errs []error) {
+	if len(c.Endpoints) == 0 {
+		return []error{&sema.InvalidError{Field: "Endpoints", Limit: "at least one host:port"}}
+	}
+	schemeEnablesTLS := c.hasTLSScheme() && c.TLS == nil && c.Credentials == nil
+	seen := map[string]int{}
+	for i, text := range c.Endpoints {
+		addr, ok := parseEndpoint(text)
+		first, repeated := seen[addr]
+		var want string
+		switch {
+		case !ok:
+			want = "[scheme://]host[:port], with a port from 1 to 65535 and no path"
+		case repeated:
+			want = fmt.Sprintf("a unique address, but this one repeats Endpoints[%d]", first)
+		case schemeEnablesTLS && !hostport.Secure(text):
+			want = "a TLS scheme on all endpoints or on none, because TLS applies to the whole client"
+		default:
+			seen[addr] = i
+			continue
+		}
+		errs = append(errs, &sema.InvalidError{Field: fmt.Sprintf("Endpoints[%d]", i), Value: secret.Hide(text), Limit: want})
+	}
+	isInsecure := c.Credentials != nil && c.Credentials.Info().SecurityProtocol == "insecure"
+	if isInsecure && c.hasTLSScheme() {
+		errs = append(errs, &sema.InvalidError{Field: "Credentials", Value: "insecure", Limit: "TLS, which the scheme of an endpoint requires"})
+	}
+	return errs
+}
+
+func (c Config) hasTLSScheme() bool { return slices.ContainsFunc(c.Endpoints, hostport.Secure) }
+
+// transportCredentials returns the credentials for all connections, including those to a leader that a node reports.
+func (c Config) transportCredentials() credentials.TransportCredentials {
+	if files, ok := c.Credentials.(reloadingCredentials); ok {
+		files.log = c.Logger
+		return files
+	}
+	switch {
+	case c.Credentials != nil:
+		return c.Credentials
+	case c.TLS != nil:
+		return credentials.NewTLS(c.TLS)
+	case c.hasTLSScheme():
+		return credentials.NewTLS(&tls.Config{MinVersion: tls.VersionTLS12}) // with the system's CAs
+	}
+	return insecure.NewCredentials()
+}
+
+// requireEncryption is a [credentials.PerRPCCredentials] without content. It makes gRPC reject plaintext even if
+// [Config.DialOptions] replace the transport credentials.
+type requireEncryption struct{}
+
+func (requireEncryption) RequireTransportSecurity() bool { return true }
+
+func (requireEncryption) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	return nil, nil
+}
