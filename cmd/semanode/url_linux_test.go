@@ -44,7 +44,7 @@ func TestCommandsConnectToURL(t *testing.T) {
 	t.Parallel()
 	env := startPublicNode(t, nil)
 	for _, line := range []string{
-		"status", "members", "acquire a --ttl 1h", "get a", "list", "touch a --token 1", "release a --token 1",
+		"status", "members", "acquire a --ttl 1h", "get a", "list", "touch a --token 1", "revoke a --wait 0", "release a --token 1",
 		"watch a --until-free", "lock b -- true", "history", "deadlocks", "bench --workers 1 --warmup 0s --duration 500ms",
 	} {
 		startEnv(t, env, strings.Fields(line)...).result().mustSucceed(t)
@@ -56,7 +56,7 @@ func TestCommandsConnectToURL(t *testing.T) {
 func TestGatewayConnectsToURL(t *testing.T) {
 	t.Parallel()
 	addr := loopback.FreeAddr()
-	startEnv(t, startPublicNode(t, nil), "redis", "--listen", addr).waitForStdout("is ready")
+	startEnv(t, startPublicNode(t, nil), "redis-gateway", "--listen", addr).waitForStdout("is ready")
 	conn, err := net.Dial("tcp", addr)
 	must(t, err)
 	defer conn.Close()
