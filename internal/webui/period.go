@@ -20,7 +20,8 @@ const maxPeriodQuery = 1024
 // It reveals nothing about the cluster, so it needs no credentials. It is private to the UI, not part of the HTTP API.
 func servePeriod(w http.ResponseWriter, r *http.Request, now time.Time) {
 	if len(r.URL.RawQuery) > maxPeriodQuery {
-		http.Error(w, "the times are too long", http.StatusRequestURITooLong)
+		// The UI attributes an error in any other format to a proxy.
+		http.Error(w, `{"error": {"code": "INVALID", "message": "The times are too long."}}`, http.StatusRequestURITooLong)
 		return
 	}
 	texts := map[string]string{}

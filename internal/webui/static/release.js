@@ -128,6 +128,7 @@ dialog.addEventListener('close', () => {
 /** @param {unknown} error @param {boolean} force */
 function explain(error, force) {
   const { code, message } = error instanceof Refusal ? error : new Refusal('', String(error));
+  const outcomeUnknown = `The lock may or may not have been ${force ? 'released' : 'revoked'}. It is safe to try again.`;
   switch (code) {
     case 'DENIED':
       return `You do not have permission to ${force ? 'force-release' : 'revoke'} this lock: ${message}`;
@@ -135,7 +136,9 @@ function explain(error, force) {
     case 'NOT_FOUND':
       return 'This holder no longer holds the lock.';
     case 'UNREACHABLE':
-      return `The server did not respond. The lock may or may not have been ${force ? 'released' : 'revoked'}. It is safe to try again.`;
+      return `The server did not respond. ${outcomeUnknown}`;
+    case 'PROXY_ERROR':
+      return `${message} ${outcomeUnknown}`;
     default:
       return message;
   }
