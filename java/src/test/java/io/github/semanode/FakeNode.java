@@ -150,7 +150,7 @@ final class FakeNode implements AutoCloseable {
         }
     }
 
-    private static final MethodDescriptor<ExchangeRequest, ExchangeResponse> EXCHANGE = MethodDescriptor.newBuilder(
+    static final MethodDescriptor<ExchangeRequest, ExchangeResponse> EXCHANGE = MethodDescriptor.newBuilder(
                     ProtoUtils.marshaller(ExchangeRequest.getDefaultInstance()),
                     ProtoUtils.marshaller(ExchangeResponse.getDefaultInstance()))
             .setType(MethodDescriptor.MethodType.BIDI_STREAMING)
