@@ -174,7 +174,12 @@ func (s *scene) terminateTLS(host string, certs pki) *tlsFront {
 	listener, err := tls.Listen("tcp", addr, config)
 	s.must(err)
 	_, port, _ := net.SplitHostPort(listener.Addr().String())
-	front := &tlsFront{endpoint: net.JoinHostPort(cmp.Or(host, "127.0.0.1"), port)}
+	return s.serveFront(listener, net.JoinHostPort(cmp.Or(host, "127.0.0.1"), port))
+}
+
+// serveFront forwards the connections of a listener to the scene's node.
+func (s *scene) serveFront(listener net.Listener, endpoint string) *tlsFront {
+	front := &tlsFront{endpoint: endpoint}
 	front.close = func() { _ = listener.Close() }
 	s.tasks.Go(func() {
 		for {

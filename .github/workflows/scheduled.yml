@@ -41,7 +41,7 @@ jobs:
       fail-fast: false
       matrix:
         steps: [readme, go-versions, python-versions, node-versions, java-versions, shedlock, race-full, soak,
-          soak-clients, suites, failpoint, mutations, detection, alerts, data-layers, web-chaos,
+          soak-clients, suites, failpoint, mutations, detection, alerts, proxies, data-layers, web-chaos,
           spring-chaos, bench, docker, kubernetes, release, windows]
     steps:
       - uses: actions/checkout@v4

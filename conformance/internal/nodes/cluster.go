@@ -117,6 +117,11 @@ func (c *Cluster) start(ctx context.Context, cfg Config) error {
 			return err
 		}
 	}
+	return c.AwaitReady(ctx)
+}
+
+// AwaitReady waits until every node grants locks.
+func (c *Cluster) AwaitReady(ctx context.Context) error {
 	for _, n := range c.nodes {
 		// A shared lock is granted only after the leader has enabled the current feature level.
 		probe := fields{"name": "ready", "shared": true, "timeout": "1h"}

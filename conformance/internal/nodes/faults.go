@@ -29,10 +29,15 @@ func (c *Cluster) Pause(ctx context.Context) error { return c.Target().process.P
 func (c *Cluster) CutOff(ctx context.Context) error {
 	target := c.Target()
 	c.Separate(target)
+	return target.AwaitNoLeader(ctx)
+}
+
+// AwaitNoLeader waits until the node reports that it can reach no leader.
+func (n *Node) AwaitNoLeader(ctx context.Context) error {
 	return poll.Until(ctx, func(ctx context.Context) error {
-		status, err := target.Status(ctx)
+		status, err := n.Status(ctx)
 		if err == nil && status.Leader != "" {
-			return fmt.Errorf("%s is cut off but still reports %s as the leader", target.ID, status.Leader)
+			return fmt.Errorf("%s is cut off but still reports %s as the leader", n.ID, status.Leader)
 		}
 		return err
 	})
@@ -48,6 +53,14 @@ func (c *Cluster) BlockForwarding() (injections []*proxy.Injection) {
 		injections = append(injections, in)
 	}
 	return injections
+}
+
+// Restart shuts the node down gracefully and starts it again. It does not wait until the node is ready.
+func (n *Node) Restart(ctx context.Context) error {
+	if err := n.process.Terminate(ctx); err != nil {
+		return fmt.Errorf("stop %s: %w", n.ID, err)
+	}
+	return n.run()
 }
 
 // The following faults apply to any node, and return a function that ends them. On one node, they must not overlap.

@@ -66,15 +66,28 @@ func (p *Process) Kill() {
 	})
 }
 
+// Terminate sends SIGTERM and waits for the process to exit. If that fails, it kills the process.
+func (p *Process) Terminate(ctx context.Context) error {
+	defer p.Kill()
+	if err := p.signal(syscall.SIGTERM); err != nil {
+		return err
+	}
+	return p.awaitState(ctx, "Z (zombie)")
+}
+
 // Pause sends SIGSTOP and waits until the kernel reports the process as stopped.
 func (p *Process) Pause(ctx context.Context) error {
 	if err := p.signal(syscall.SIGSTOP); err != nil {
 		return err
 	}
+	return p.awaitState(ctx, "T (stopped)")
+}
+
+func (p *Process) awaitState(ctx context.Context, state string) error {
 	return poll.Until(ctx, func(context.Context) error {
 		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
-		if err == nil && !bytes.Contains(status, []byte("\nState:\tT")) {
-			return fmt.Errorf("process %d is not stopped", p.cmd.Process.Pid)
+		if err == nil && !bytes.Contains(status, []byte("\nState:\t"+state)) {
+			return fmt.Errorf("process %d is not in state %s", p.cmd.Process.Pid, state)
 		}
 		return err
 	})

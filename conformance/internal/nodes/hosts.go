@@ -1,0 +1,80 @@
+//go:build linux
+
+package nodes
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// HostsConfig describes a cluster in which each node has its own IP address and the ports that the manual uses.
+type HostsConfig struct {
+	Semanode    string   // path of the executable
+	Dir         string   // for data directories and logs
+	Hosts       []string // IPv4 addresses in the suite's own network namespace
+	AccessToken string   // for the suite and the clients under test
+	Flags       []string // further flags of every node
+	// TLS is for the suite's own requests, if Flags enable TLS. Such nodes advertise a closed port, so that no client can
+	// bypass its endpoint.
+	TLS *tls.Config
+}
+
+// StartOnHosts is like [Start], but the nodes have no proxies, so only the faults of a [Node] apply to them.
+func StartOnHosts(ctx context.Context, cfg HostsConfig) (*Cluster, error) {
+	c := &Cluster{}
+	if err := c.startOnHosts(ctx, cfg); err != nil {
+		c.Close()
+		return nil, fmt.Errorf("start cluster: %w", err)
+	}
+	return c, nil
+}
+
+func (c *Cluster) startOnHosts(ctx context.Context, cfg HostsConfig) error {
+	var peers []string
+	for i, host := range cfg.Hosts {
+		n := cfg.newNode(fmt.Sprint("n", i+1), host)
+		c.nodes = append(c.nodes, n)
+		peers = append(peers, n.ID+"="+n.raftAddr)
+	}
+	for _, n := range c.nodes {
+		n.args = slices.Concat([]string{cfg.Semanode, "serve",
+			"--id", n.ID,
+			"--data-dir", filepath.Join(cfg.Dir, n.ID),
+			"--peers", strings.Join(peers, ","),
+			"--raft-addr", n.raftAddr,
+			"--grpc-addr", n.clientAddr,
+			"--grpc-advertise", n.advertised,
+			"--metrics-addr", n.metricsAddr,
+			"--access-file", n.accessPath,
+		}, cfg.Flags)
+		if err := n.writeAccessFile(); err != nil {
+			return err
+		}
+		if err := n.run(); err != nil {
+			return err
+		}
+	}
+	return c.AwaitReady(ctx)
+}
+
+func (cfg HostsConfig) newNode(id, host string) *Node {
+	n := &Node{
+		ID:          id,
+		clientAddr:  host + ":7362",
+		advertised:  host + ":7362",
+		raftAddr:    host + ":7373",
+		metricsAddr: host + ":7390",
+		logPath:     filepath.Join(cfg.Dir, id+".log"),
+		accessPath:  filepath.Join(cfg.Dir, id+".yaml"),
+		suiteToken:  cfg.AccessToken,
+	}
+	if cfg.TLS != nil {
+		n.advertised = host + ":1"
+		n.transport.DialContext = (&tls.Dialer{Config: cfg.TLS}).DialContext
+	}
+	return n
+}
