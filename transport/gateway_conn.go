@@ -10,6 +10,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/semanode/sema/internal/wire"
 )
 
 // This file adapts a Gateway to generated gRPC clients, for programs that embed a Server with their
@@ -57,7 +59,7 @@ func (g *Gateway) Invoke(ctx context.Context, method string, request, reply any,
 		return nil
 	}, g.guard.unary)
 	if err != nil {
-		return ErrorToStatus(err)
+		return wire.ErrorToStatus(err)
 	}
 	for _, o := range opts {
 		if o, ok := o.(grpc.HeaderCallOption); ok {
@@ -130,7 +132,7 @@ func (s *gatewayStream) RecvMsg(m any) error {
 	if s.err == nil {
 		return io.EOF
 	}
-	return ErrorToStatus(s.err)
+	return wire.ErrorToStatus(s.err)
 }
 
 // gatewayServerStream is the server side of a gatewayStream.

@@ -9,6 +9,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -28,10 +30,10 @@ func (h *handler) Save(m *semav1.SaveRequest, stream grpc.ServerStreamingServer[
 	w := &saveWriter{stream: stream, stall: time.AfterFunc(saveStallTimeout, sync.OnceFunc(func() { close(stalled) }))}
 	w.stall.Stop()
 	ended := make(chan error, 1)
-	go func() { ended <- c.Save(ctx, SaveRequest{Stale: m.GetStale()}, w) }()
+	go func() { ended <- c.Save(ctx, sema.SaveRequest{Stale: m.GetStale()}, w) }()
 	select {
 	case err := <-ended:
-		return ErrorToStatus(err)
+		return wire.ErrorToStatus(err)
 	case <-stalled:
 		return status.Errorf(codes.DeadlineExceeded, "backup aborted: the client read nothing for %v", saveStallTimeout)
 	}

@@ -28,7 +28,7 @@ func (g *guard) unary(ctx context.Context, m any, info *grpc.UnaryServerInfo, ha
 		_, c := g.handler.caller(ctx)
 		_, done, err := c.Open(ctx, info.FullMethod)
 		if err != nil {
-			return nil, ErrorToStatus(err)
+			return nil, wire.ErrorToStatus(err)
 		}
 		defer done()
 	}
@@ -43,7 +43,7 @@ func (g *guard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 	_, c := g.handler.caller(stream.Context())
 	ctx, done, err := c.Open(stream.Context(), info.FullMethod)
 	if err != nil {
-		return ErrorToStatus(err)
+		return wire.ErrorToStatus(err)
 	}
 	defer done()
 	ended := make(chan error, 1)
@@ -56,7 +56,7 @@ func (g *guard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 	case <-ctx.Done(): // a handler that is blocked on the stream ends only after this function has returned
 	}
 	// Omit the error's details, from which clients would conclude that their pending calls had no effect.
-	st := status.Convert(ErrorToStatus(context.Cause(ctx)))
+	st := status.Convert(wire.ErrorToStatus(context.Cause(ctx)))
 	return status.Error(st.Code(), st.Message())
 }
 
@@ -75,7 +75,7 @@ func (h *handler) accountForMemory(ctx context.Context, m any, _ *grpc.UnaryServ
 	_, c := h.caller(ctx)
 	ctx, release, err := c.Reserve(ctx, wire.PriorityOrdinary, 0)
 	if err != nil {
-		return nil, ErrorToStatus(err)
+		return nil, wire.ErrorToStatus(err)
 	}
 	defer release()
 	return handle(ctx, m)

@@ -142,7 +142,7 @@ func (l *Local) Watch(ctx context.Context, m *semav1.WatchRequest,
 	_ ...grpc.CallOption) (grpc.ServerStreamingClient[semav1.WatchResponse], error) {
 	stopping := l.handler.dispatcher.Stopping()
 	if stopping.Err() != nil {
-		return nil, ErrorToStatus(sema.ErrClosed)
+		return nil, wire.ErrorToStatus(sema.ErrClosed)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(stopping, cancel) // also ends a send that the caller does not receive
@@ -151,15 +151,15 @@ func (l *Local) Watch(ctx context.Context, m *semav1.WatchRequest,
 		defer close(s.ended)
 		defer cancel()
 		defer stop()
-		s.err = l.handler.watch(ctx, m, func(c EncodedChange) error { return s.send(wire.DecodeChange(c)) })
+		s.err = l.handler.watch(ctx, m, func(c wire.EncodedChange) error { return s.send(wire.DecodeChange(c)) })
 	}()
 	return s, nil
 }
 
 // Save writes a backup file, like Save of semav1.BackupServer.
-func (l *Local) Save(ctx context.Context, req SaveRequest, to io.Writer) error {
+func (l *Local) Save(ctx context.Context, req sema.SaveRequest, to io.Writer) error {
 	ctx, c := l.handler.caller(ctx)
-	return ErrorFromStatus(ErrorToStatus(c.Save(ctx, req, to)))
+	return wire.ErrorFromStatus(wire.ErrorToStatus(c.Save(ctx, req, to)))
 }
 
 // Exchange implements semav1.SemaClient. It always fails, because multiplexing has no benefit in

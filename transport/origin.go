@@ -25,7 +25,7 @@ func originOf(ctx context.Context) (o dispatch.Origin) {
 	}
 	o.RequestBytes, _ = ctx.Value(requestBytesKey{}).(uint64)
 	o.Authorization = metadata.ValueFromIncomingContext(ctx, "authorization")
-	forwarders := metadata.ValueFromIncomingContext(ctx, ForwardedKey)
+	forwarders := metadata.ValueFromIncomingContext(ctx, wire.ForwardedKey)
 	o.Forwarded = len(forwarders) > 0
 	if len(forwarders) == 1 {
 		o.Forwarder = forwarders[0]

@@ -158,13 +158,13 @@ func reservationsFromWire(ms []*semav1.Reservation) (out []sema.Reservation) {
 }
 
 // GetRequestToWire converts a request to its protobuf message.
-func GetRequestToWire(req GetRequest) *semav1.GetRequest {
+func GetRequestToWire(req sema.GetRequest) *semav1.GetRequest {
 	return &semav1.GetRequest{Name: req.Name, Stale: req.Stale, Line: uint32(req.Line), Token: req.Token,
 		Holders: uint32(req.Holders), HoldersAfter: req.HoldersAfter}
 }
 
 // GetResultToWire is the inverse of GetResultFromWire.
-func GetResultToWire(got GetResult) *semav1.GetResponse {
+func GetResultToWire(got sema.GetResult) *semav1.GetResponse {
 	m := &semav1.GetResponse{Info: InfoToWire(got.Info), Line: lineToWire(got.Line), Holders: infosToWire(got.Holders),
 		Truncated: got.Truncated, Reservations: reservationsToWire(got.Reservations), Reserved: uint32(got.Reserved)}
 	if len(got.Deadlocks) > 0 {
@@ -177,8 +177,8 @@ func GetResultToWire(got GetResult) *semav1.GetResponse {
 }
 
 // GetResultFromWire converts a Get response.
-func GetResultFromWire(m *semav1.GetResponse) GetResult {
-	got := GetResult{Info: InfoFromWire(m.GetInfo()), Line: LineFromWire(m.GetLine()),
+func GetResultFromWire(m *semav1.GetResponse) sema.GetResult {
+	got := sema.GetResult{Info: InfoFromWire(m.GetInfo()), Line: LineFromWire(m.GetLine()),
 		Holders: InfosFromWire(m.GetHolders()), Truncated: m.GetTruncated(),
 		Reservations: reservationsFromWire(m.GetReservations()), Reserved: countFromWire(uint64(m.GetReserved()))}
 	if len(m.GetDeadlocks()) > 0 {
@@ -192,13 +192,13 @@ func GetResultFromWire(m *semav1.GetResponse) GetResult {
 }
 
 // ListRequestToWire converts a request to its protobuf message.
-func ListRequestToWire(req ListRequest) *semav1.ListRequest {
+func ListRequestToWire(req sema.ListRequest) *semav1.ListRequest {
 	return &semav1.ListRequest{Prefix: req.Prefix, PageToken: req.After, PageSize: uint32(req.Limit),
 		Stale: req.Stale, Line: uint32(req.Line), Holders: uint32(req.Holders), Within: req.Within}
 }
 
 // ListResultToWire is the inverse of ListResultFromWire. It sorts the queues, holders and reservations by name.
-func ListResultToWire(page ListResult) *semav1.ListResponse {
+func ListResultToWire(page sema.ListResult) *semav1.ListResponse {
 	m := &semav1.ListResponse{Infos: infosToWire(page.Infos), NextPageToken: page.Next}
 	for _, name := range slices.Sorted(maps.Keys(page.Lines)) {
 		m.Lines = append(m.Lines, &semav1.Line{Name: name, Tickets: lineToWire(page.Lines[name])})
@@ -213,8 +213,8 @@ func ListResultToWire(page ListResult) *semav1.ListResponse {
 }
 
 // ListResultFromWire converts a List response.
-func ListResultFromWire(m *semav1.ListResponse) ListResult {
-	page := ListResult{Infos: InfosFromWire(m.GetInfos()), Next: m.GetNextPageToken(), Lines: LinesFromWire(m.GetLines()),
+func ListResultFromWire(m *semav1.ListResponse) sema.ListResult {
+	page := sema.ListResult{Infos: InfosFromWire(m.GetInfos()), Next: m.GetNextPageToken(), Lines: LinesFromWire(m.GetLines()),
 		Holders: HoldersFromWire(m.GetHolders())}
 	for _, r := range m.GetReservations() {
 		if page.Reservations == nil {
@@ -300,7 +300,7 @@ func OutcomesFromWire(m *semav1.TouchAllResponse) []TouchOutcome {
 }
 
 // StatusToWire converts a cluster status to its protobuf message.
-func StatusToWire(st ClusterStatus) *semav1.StatusResponse {
+func StatusToWire(st sema.ClusterStatus) *semav1.StatusResponse {
 	m := &semav1.StatusResponse{ClusterId: st.ClusterID, Access: st.Access}
 	for _, n := range st.Nodes {
 		m.Nodes = append(m.Nodes, &semav1.Node{Id: n.ID, RaftAddr: n.RaftAddr, GrpcAddr: n.GRPCAddr, Leader: n.Leader,
@@ -312,10 +312,10 @@ func StatusToWire(st ClusterStatus) *semav1.StatusResponse {
 }
 
 // StatusFromWire is the inverse of StatusToWire.
-func StatusFromWire(m *semav1.StatusResponse) ClusterStatus {
-	st := ClusterStatus{ClusterID: m.GetClusterId(), Access: m.GetAccess()}
+func StatusFromWire(m *semav1.StatusResponse) sema.ClusterStatus {
+	st := sema.ClusterStatus{ClusterID: m.GetClusterId(), Access: m.GetAccess()}
 	for _, n := range m.GetNodes() {
-		st.Nodes = append(st.Nodes, NodeStatus{ID: n.GetId(), RaftAddr: n.GetRaftAddr(), GRPCAddr: n.GetGrpcAddr(), Leader: n.GetLeader(),
+		st.Nodes = append(st.Nodes, sema.NodeStatus{ID: n.GetId(), RaftAddr: n.GetRaftAddr(), GRPCAddr: n.GetGrpcAddr(), Leader: n.GetLeader(),
 			State: n.GetState(), Term: n.GetTerm(), CommitIndex: n.GetCommitIndex(), AppliedIndex: n.GetAppliedIndex(),
 			Err: n.GetError(), Member: n.GetMember(), Voter: n.GetVoter(), Room: roomFromWire(n.GetRoom()), Access: n.GetAccess(),
 			Version: n.GetVersion(), Level: int(n.GetLevel()), MaxLevel: int(n.GetMaxLevel()), Idle: n.GetIdle(),
@@ -324,15 +324,15 @@ func StatusFromWire(m *semav1.StatusResponse) ClusterStatus {
 	return st
 }
 
-func roomToWire(r Room) *semav1.Room {
-	if r == (Room{}) {
+func roomToWire(r sema.Room) *semav1.Room {
+	if r == (sema.Room{}) {
 		return nil
 	}
 	return &semav1.Room{State: r.State, StateMost: r.StateMost, Waits: r.Waits, WaitsMost: r.WaitsMost,
 		DiskFree: r.DiskFree, DiskNeeded: r.DiskNeeded, Least: r.Least, LeastOf: r.LeastOf}
 }
 
-func roomFromWire(m *semav1.Room) Room {
-	return Room{State: m.GetState(), StateMost: m.GetStateMost(), Waits: m.GetWaits(), WaitsMost: m.GetWaitsMost(),
+func roomFromWire(m *semav1.Room) sema.Room {
+	return sema.Room{State: m.GetState(), StateMost: m.GetStateMost(), Waits: m.GetWaits(), WaitsMost: m.GetWaitsMost(),
 		DiskFree: m.GetDiskFree(), DiskNeeded: m.GetDiskNeeded(), Least: m.GetLeast(), LeastOf: m.GetLeastOf()}
 }

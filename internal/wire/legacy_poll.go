@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 	"time"
+
+	"github.com/semanode/sema"
 )
 
 // legacyPollHolders is the number of holders that AwaitFree of release aff331e requests. Later versions of AwaitFree
@@ -25,9 +27,9 @@ const maxSkew = time.Millisecond
 type LegacyPolls struct{ count atomic.Uint64 }
 
 // Adjust changes got if req could be such a poll and the name cannot become free by expiring.
-func (p *LegacyPolls) Adjust(req GetRequest, got *GetResult) {
+func (p *LegacyPolls) Adjust(req sema.GetRequest, got *sema.GetResult) {
 	reserved := got.Reserved > 0 || got.Info.WaitingFor() != ""
-	if req != (GetRequest{Name: req.Name, Holders: legacyPollHolders}) {
+	if req != (sema.GetRequest{Name: req.Name, Holders: legacyPollHolders}) {
 		return
 	}
 	if !reserved && !NeverExpires(got.Info) {

@@ -33,7 +33,7 @@ type JoinRequest struct {
 	RaftAddr    string // host:port for other nodes
 	Level       int    // the highest feature level that the node supports; see package fsm
 	Moves       bool   // only update a member's RaftAddr; fails with [sema.ErrNotFound] for a non-member
-	Access      string // as in [NodeStatus]; if empty, it is not compared with the other nodes
+	Access      string // as in [sema.NodeStatus]; if empty, it is not compared with the other nodes
 
 	SupportsClockTokens bool // the node's version can apply a log with clock tokens
 }

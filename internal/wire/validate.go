@@ -16,8 +16,8 @@ func invalidInt(field string, value int, limit string) error {
 	return &sema.InvalidError{Field: field, Value: strconv.Itoa(value), Limit: limit}
 }
 
-// ValidateWithin checks a list of prefixes by the rules of [ListRequest].Within.
-func ValidateWithin(within []string) error { return ListRequest{Within: within}.Validate() }
+// ValidateWithin checks a list of prefixes by the rules of [sema.ListRequest].Within.
+func ValidateWithin(within []string) error { return sema.ListRequest{Within: within}.Validate() }
 
 // validatePrefix checks a field that is either empty or a valid name, such as a prefix or page token.
 func validatePrefix(field, value string) error {
