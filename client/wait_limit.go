@@ -23,9 +23,11 @@ func (o LockOptions) withWaitLimit(ctx context.Context, wait bool) (context.Cont
 
 // tryError returns the error for a call that does not queue. If the call reached its limit and the cluster returned
 // during the cleanup, err describes a holder. The cause of the failure was the outage, however, so the result does not
-// match [sema.ErrHeld]. ctx is the caller's context.
-func tryError(ctx context.Context, err error) error {
-	reachedLimit := errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil
+// match [sema.ErrHeld]. ctx is the caller's context, and waiting is the result of withWaitLimit.
+func tryError(ctx, waiting context.Context, err error) error {
+	callerDeadline, _ := ctx.Deadline()
+	deadline, _ := waiting.Deadline()
+	reachedLimit := errors.Is(err, context.DeadlineExceeded) && !deadline.Equal(callerDeadline)
 	if !reachedLimit {
 		return err
 	}

@@ -19,7 +19,7 @@ func TestTryGivesUpDuringOutage(t *testing.T) {
 	for name, tc := range map[string]struct{ wait, outage, limit time.Duration }{
 		"short Wait":                {time.Second, time.Hour, 10 * time.Second},
 		"long Wait":                 {time.Minute, time.Hour, time.Minute},
-		"return during the cleanup": {time.Second, 11 * time.Second, 10 * time.Second},
+		"return during the cleanup": {time.Second, 13 * time.Second, 10 * time.Second},
 	} {
 		for _, call := range tryCalls {
 			t.Run(name+"/"+call, func(t *testing.T) {
@@ -28,7 +28,8 @@ func TestTryGivesUpDuringOutage(t *testing.T) {
 					lock(t, c, "queue", client.LockOptions{})
 					beginOutage(node, tc.outage)
 					began := time.Now()
-					_, err := acquireCalls[call](t.Context(), c, client.LockOptions{Wait: tc.wait})
+					ctx := withTimeout(t, tc.limit+2*time.Second) // ends during the cleanup
+					_, err := acquireCalls[call](ctx, c, client.LockOptions{Wait: tc.wait})
 					isOutage := errors.Is(err, sema.ErrNoLeader) || errors.Is(err, sema.ErrOutcomeUnknown)
 					if !isOutage || errors.Is(err, sema.ErrHeld) || !errors.Is(err, context.DeadlineExceeded) {
 						t.Errorf("got %v, want a timeout that does not match ErrHeld", err)

@@ -3,7 +3,7 @@ package lease
 // An Observer is notified when a lease is interrupted or lost, whichever happens first. It is an interface because a
 // closure would cost an allocation for every lease.
 type Observer interface {
-	// Lost is called at most once, on a new goroutine, even if the lease's parent context is done.
+	// Lost is called at most once, even if the lease's parent context is done. It must neither block nor use the lease.
 	Lost(cause error)
 }
 
@@ -23,7 +23,7 @@ func (l *Lease) Observe(o Observer) {
 // notify notifies the observer, if there still is one. l.mu must be held.
 func (l *Lease) notify(cause error) {
 	if l.observer != nil {
-		go l.observer.Lost(cause)
+		l.observer.Lost(cause)
 		l.observer = nil
 	}
 }
