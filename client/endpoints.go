@@ -16,8 +16,8 @@ import (
 	"github.com/semanode/sema/internal/wire"
 )
 
-// parseEndpoint returns the host:port for an element of [Config.Endpoints]. It does not accept the abbreviations of the
-// command line, such as ":7362".
+// parseEndpoint returns the host:port for an element of [Config.Endpoints]. Unlike on the command line, an address with
+// a port and no scheme must be complete.
 func parseEndpoint(text string) (addr string, ok bool) {
 	isURL := strings.Contains(text, "://")
 	hasPort := strings.Contains(text, ":") && !strings.HasSuffix(text, "]")

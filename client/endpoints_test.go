@@ -112,7 +112,7 @@ func TestVariablesSelectTrustedCAs(t *testing.T) {
 			{variables{"ENDPOINTS": "https://absent,http://private:443", "TLS_CA": "ca.pem"}, ""},
 			{variables{"ENDPOINTS": "https://node"}, "valid for node.sema, not node"},
 			{variables{"ENDPOINTS": "https://node", "TLS_SERVER_NAME": transport.NodeName}, ""},
-			{variables{"ENDPOINTS": "https://mutual"}, "handshake"},
+			{variables{"ENDPOINTS": "https://mutual"}, "set --tls-cert"},
 			{variables{"ENDPOINTS": "https://mutual", "TLS_CERT": "both.pem", "TLS_KEY": "both.pem"}, ""},
 		} {
 			err := callError(t, configFrom(t, c.env))
@@ -149,10 +149,10 @@ func TestUntrustedCertificateNamesCASetting(t *testing.T) {
 		serveWithTLS(t, "private:443", proxyTLS(pkitest.New(t), "private"))
 		logged := new(testutil.Buffer)
 		err := callError(t, client.Config{Endpoints: []string{"https://private"}, Logger: warningsTo(logged)})
-		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "--tls-ca") {
+		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "not signed by a CA in --tls-ca") {
 			t.Errorf("got %v, want retries until the deadline, and the setting", err)
 		}
-		if !strings.Contains(logged.String(), "SEMANODE_TLS_CA") {
+		if !strings.Contains(logged.String(), "not signed by a CA in SEMANODE_TLS_CA") {
 			t.Errorf("the warning lacks the setting: %s", logged)
 		}
 	})

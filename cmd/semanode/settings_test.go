@@ -134,7 +134,7 @@ func TestInvalidVariablesAreNamed(t *testing.T) {
 	expectContains(t, runInProcess(t, map[string]string{"SEMANODE_TIMEOUT": "1ms"}, "acquire", "a").mustFail(t, exitUsage), `$SEMANODE_TIMEOUT: invalid timeout "1ms": want 100ms`)
 	expectContains(t, runInProcess(t, map[string]string{"SEMANODE_TIMEOUT": "1ms"}, "acquire", "a", "--timeout", "2ms").mustFail(t, exitUsage), `invalid timeout "2ms"`)
 	expectContains(t, runInProcess(t, map[string]string{"SEMANODE_WAIT": "-1s"}, "acquire", "a").mustFail(t, exitUsage), `$SEMANODE_WAIT: invalid wait "-1s"`)
-	expectContains(t, runInProcess(t, map[string]string{"SEMANODE_ENDPOINTS": "nowhere"}, "get", "a").mustFail(t, exitUsage), `$SEMANODE_ENDPOINTS: invalid Endpoints[0] "nowhere"`)
+	expectContains(t, runInProcess(t, map[string]string{"SEMANODE_ENDPOINTS": "nowhere/x"}, "get", "a").mustFail(t, exitUsage), `$SEMANODE_ENDPOINTS: invalid Endpoints[0] "nowhere/x"`)
 	expectContains(t, runInProcess(t, map[string]string{"SEMANODE_NODES": "0"}, "dev").mustFail(t, exitUsage), `$SEMANODE_NODES: invalid nodes "0"`)
 	expectContains(t, runInProcess(t, map[string]string{"SEMANODE_FORCE": "true"}, "release", "a").mustFail(t, exitUsage), "--token") // --force has no variable
 }

@@ -2,6 +2,9 @@ package hostport
 
 import (
 	"errors"
+	"fmt"
+	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -28,8 +31,14 @@ func Endpoint(text string) (string, error) {
 	if what := secret.Find(plain); what != "" { // as a host name, it would be sent to a DNS server
 		return "", errors.New("the value is " + what)
 	}
+	if _, err := netip.ParseAddr(strings.Trim(plain, "[]")); err != nil && isMistypedHost(plain) {
+		return "", fmt.Errorf("invalid host %q", plain)
+	}
 	return Dial(plain + ":" + defaultPort(text))
 }
+
+// isMistypedHost matches text that cannot be a host name: an unexpanded variable, or a name whose last label is a number.
+var isMistypedHost = regexp.MustCompile(`[${}<>%]|(?:^|\.)\d+$`).MatchString
 
 func defaultPort(text string) string {
 	switch schemeOf(text) {
