@@ -61,11 +61,11 @@ func TestGatewayConnectsToURL(t *testing.T) {
 	must(t, err)
 	defer conn.Close()
 	must(t, conn.SetDeadline(time.Now().Add(testutil.Timeout)))
-	_, err = io.WriteString(conn, "SET a me NX PX 60000\r\n")
+	_, err = io.WriteString(conn, "*3\r\n$5\r\nSETNX\r\n$1\r\na\r\n$2\r\nme\r\n")
 	must(t, err)
 	reply, err := bufio.NewReader(conn).ReadString('\n')
 	must(t, err)
-	expectContains(t, reply, "+OK")
+	expectContains(t, reply, ":1\r\n")
 }
 
 func TestTLSFlagsApplyToURL(t *testing.T) {
