@@ -144,22 +144,23 @@ func (c *proxiedCluster) freezeFollower() {
 	var clients []*client.Client
 	for range 2 * len(c.processes) {
 		cl := newClient(c.t, c.proxy.addr)
-		must(c.t, lockAndUnlock(testContext(c.t), cl, "free"))
+		must(c.t, lockAndUnlock(testContext(c.t), cl, "free", testutil.Timeout))
 		clients = append(clients, cl)
 	}
 	follower := (c.leader(c.direct) + 1) % len(c.processes)
 	c.processes[follower].signal(syscall.SIGSTOP)
 
+	// Even a client whose calls all have a short limit must leave the frozen node.
 	for i, cl := range clients {
 		testutil.Eventually(c.t, "a Go client acquires a free lock", func() error {
-			return lockAndUnlock(testContext(c.t), cl, fmt.Sprint("free/", i))
+			return lockAndUnlock(testContext(c.t), cl, fmt.Sprint("free/", i), time.Second)
 		})
 	}
 	testutil.Eventually(c.t, "no HTTP request goes to the frozen node", c.proxy.readFromEachNode)
 }
 
-func lockAndUnlock(ctx context.Context, cl *client.Client, name string) error {
-	lock, err := cl.Lock(ctx, name, client.LockOptions{Wait: time.Second})
+func lockAndUnlock(ctx context.Context, cl *client.Client, name string, wait time.Duration) error {
+	lock, err := cl.Lock(ctx, name, client.LockOptions{Wait: wait})
 	if err != nil {
 		return err
 	}
@@ -169,17 +170,26 @@ func lockAndUnlock(ctx context.Context, cl *client.Client, name string) error {
 // readFromEachNode sends enough stale reads of the lock "job" to reach every node that HAProxy uses, and returns
 // the first failure.
 func (e httpEndpoint) readFromEachNode() error {
-	ctx, cancel := context.WithTimeout(e.t.Context(), 2*time.Second)
-	defer cancel()
 	for range 12 {
-		resp, err := e.do(ctx, "/v1/get?name=job&stale", "")
-		if err != nil {
+		if err := e.readStale(); err != nil {
 			return err
 		}
-		resp.Body.Close()
-		if resp.StatusCode != http.StatusOK {
-			return fmt.Errorf("got %s", resp.Status)
-		}
+	}
+	return nil
+}
+
+// readStale sends one stale read of the lock "job". Its time limit detects a frozen node, but a busy machine can also
+// exceed it, so use it only to poll.
+func (e httpEndpoint) readStale() error {
+	ctx, cancel := context.WithTimeout(e.t.Context(), 2*time.Second)
+	defer cancel()
+	resp, err := e.do(ctx, "/v1/get?name=job&stale", "")
+	if err != nil {
+		return err
+	}
+	resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("got %s", resp.Status)
 	}
 	return nil
 }

@@ -67,7 +67,7 @@ func TestDocumentedHAProxyWorksBetweenOtherBackends(t *testing.T) {
 		app.proxy.expect(http.StatusNoContent, "/health", "")
 	}
 	testutil.Eventually(t, "HAProxy forwards to Sema", httpEndpoint{t, addr}.readFromEachNode)
-	must(t, lockAndUnlock(testContext(t), newClient(t, addr), "free"))
+	must(t, lockAndUnlock(testContext(t), newClient(t, addr), "free", testutil.Timeout))
 }
 
 // Any setting in a section such as "defaults" or "global" would also apply to other applications.
