@@ -84,7 +84,7 @@ func (c *proxiedCluster) enqueueGo(owner string) {
 	c.t.Helper()
 	ctx := c.t.Context()
 	cl := newClient(c.t, c.proxy.addr)
-	held, err := cl.Lock(testContext(c.t), "held/"+owner, client.LockOptions{})
+	held, err := cl.Lock(ctx, "held/"+owner, client.LockOptions{Wait: testutil.Timeout})
 	must(c.t, err)
 
 	var token uint64
@@ -223,9 +223,9 @@ func (c *proxiedCluster) killMajority() {
 	}
 }
 
+// Neither this test nor its cases are parallel, because clients must reconnect and renew in real time.
 func TestDocumentedHAProxyKeepsLocksAndQueuePositions(t *testing.T) {
 	testutil.Long(t)
-	t.Parallel()
 	python := cmp.Or(os.Getenv("SEMA_PYTHON"), "python3")
 	needPrograms(t, python, "node", "npm", "flock")
 	pythonDir := filepath.Join("..", "..", "python")
@@ -237,7 +237,6 @@ func TestDocumentedHAProxyKeepsLocksAndQueuePositions(t *testing.T) {
 		"no leader":       (*proxiedCluster).killMajority,
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			c := startProxiedCluster(t)
 			release := c.leaderEndpoint().acquire("job")
 			c.enqueue("python", startWaiter(t, c.proxy.addr, pythonDir, python, "-Bc", pythonContender))
@@ -246,7 +245,9 @@ func TestDocumentedHAProxyKeepsLocksAndQueuePositions(t *testing.T) {
 				c.enqueueGo(fmt.Sprint("go", i))
 			}
 
+			began := time.Now()
 			fault(c)
+			t.Logf("the fault took %v", time.Since(began)) // slow restarts can extend an outage beyond the TTL
 
 			c.awaitRenewals()
 			c.leaderEndpoint().expect(200, "/v1/release", release)

@@ -118,9 +118,10 @@ var pairsDuration = flag.Duration("pairs-duration", 2*time.Second, "minimum dura
 
 // Sixteen workers run semanode lock on random pairs of five names. Each must complete runs before and after the leader is
 // killed. The commands take an flock for each name, and fail if another command has it.
+//
+// This test is not parallel, because its workers use all CPUs and would starve the tests that run in real time.
 func TestRandomPairsProgressThroughFailover(t *testing.T) {
 	testutil.Long(t)
-	t.Parallel()
 	needPrograms(t, "flock")
 	c := startNodes(t, 3)
 	dir := t.TempDir()
