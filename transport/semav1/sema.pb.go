@@ -1045,11 +1045,19 @@ type Attempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 16 random bytes that identify the client. If empty, each retry counts as a new request.
 	//
-	// Two processes with the same ID would receive the same grants. A process that was forked, or that may
-	// have been restored from a checkpoint or a VM snapshot, must therefore take a new ID from the system's
-	// entropy, and must neither repeat nor release the attempts that it had open.
+	// Two processes that send the same ID and seq receive the same grant. A process that was forked must
+	// therefore take a new ID from the system's entropy, and must neither repeat nor release the attempts
+	// that it had open.
 	Client []byte `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
-	// The sequence number of the acquire, starting at 1.
+	// The sequence number of the acquire. It is at least 1 and increases, possibly with gaps.
+	//
+	// A process cannot always detect that it is one of several copies restored from a checkpoint or a VM
+	// snapshot. These rules give the copies different keys, if no attempt was open at the snapshot:
+	//   - If the ID has no open attempt, skip a random count of numbers, below 2^30. Draw that count, and
+	//     each new ID, from the kernel at that moment, and mix it with the clock.
+	//   - Never release an attempt that failed with ATTEMPT_FINISHED. Another copy may hold its lock.
+	//   - Take a new ID when the second attempt of one acquire fails with ATTEMPT_FINISHED, and before seq
+	//     reaches 2^53.
 	Seq uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
 	// The lowest seq for which the client still needs a response. At most 1,023 below seq. It acknowledges
 	// all lower ones: the cluster discards their outcomes, and rejects them with ATTEMPT_FINISHED.
