@@ -225,7 +225,7 @@ func TestLockGrantedDuringCloseIsUndone(t *testing.T) {
 			t.Errorf("Lock = %v with holder %+v, want ErrClosed and a free semaphore", err, node.Holder("report"))
 		}
 		requests := node.Requests()
-		if last, ok := requests[len(requests)-1].(transport.ReleaseRequest); !ok || last.Token != 0 || last.Attempt.Seq != 1 {
+		if last, ok := requests[len(requests)-1].(transport.ReleaseRequest); !ok || last.Token != 0 || last.Attempt.Seq == 0 {
 			t.Errorf("last request = %+v, want a release by attempt", requests[len(requests)-1])
 		}
 	})

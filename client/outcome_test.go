@@ -43,7 +43,7 @@ func TestFailoverRetriesSameAttempt(t *testing.T) {
 			t.Errorf("sent %+v and then %+v, want the same attempt, the second time as a retry", before, after)
 		}
 		mustAcquire(t, c, "b")
-		if last := second.acquires()[1]; last.Retry || last.Attempt.Seq != before.Attempt.Seq+1 {
+		if last := second.acquires()[1]; last.Retry || last.Attempt.Seq <= before.Attempt.Seq {
 			t.Errorf("the next acquire was %+v", last)
 		}
 	})

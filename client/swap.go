@@ -2,10 +2,12 @@ package client
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"google.golang.org/grpc"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -19,10 +21,35 @@ func (c *caller) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResul
 		return wire.SwapResult{}, err
 	}
 	if req.Attempt.Client.IsZero() {
-		attempt := c.swaps.Begin()
-		defer attempt.End()
-		req.Attempt = attempt.Attempt
+		return c.swapWithOwnAttempts(ctx, req)
 	}
+	result, _, err := c.sendSwap(ctx, req)
+	return result, err
+}
+
+// swapWithOwnAttempts allocates an attempt for req. It replaces one that a restored copy of the process has
+// acknowledged, unless the swap could then take effect twice.
+func (c *caller) swapWithOwnAttempts(ctx context.Context, req wire.SwapRequest) (wire.SwapResult, error) {
+	for finished := 1; ; finished++ {
+		attempt := c.swaps.Begin()
+		req.Attempt = attempt.Attempt
+		result, maybeApplied, err := c.sendSwap(ctx, req)
+		attempt.End()
+		if !errors.Is(err, sema.ErrAttemptFinished) {
+			return result, err
+		}
+		tryAgain := attempt.RecordFinished(finished)
+		if maybeApplied {
+			return wire.SwapResult{}, &sema.OutcomeUnknownError{Cause: err}
+		}
+		if !tryAgain {
+			return wire.SwapResult{}, err
+		}
+	}
+}
+
+// sendSwap sends one attempt. With an error, maybeApplied reports whether an earlier try may have taken effect.
+func (c *caller) sendSwap(ctx context.Context, req wire.SwapRequest) (result wire.SwapResult, maybeApplied bool, err error) {
 	call := newCall(wire.SwapRequest{Steps: req.Steps, Attempt: req.Attempt, Retry: req.Retry}.Call())
 	defer calls.Put(call)
 	has := func(a wire.SwapAction) bool {
@@ -32,10 +59,11 @@ func (c *caller) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResul
 	if has(wire.SwapGrant) && !has(wire.SwapSetTTL) {
 		kind = writeCall
 	}
-	if _, err := c.do(ctx, kind, call, nil); err != nil {
-		return wire.SwapResult{}, err
+	maybeApplied, err = c.do(ctx, kind, call, nil)
+	if err != nil {
+		return wire.SwapResult{}, maybeApplied, err
 	}
-	return *call.Swapped, nil
+	return *call.Swapped, maybeApplied, nil
 }
 
 // unarySwap sends a Swap to a node that has no multiplexed stream.

@@ -11,10 +11,6 @@ import (
 	"github.com/semanode/sema/internal/wire"
 )
 
-// maxFinished limits the attempts of one Acquire whose locks were already gone when the response
-// arrived. More than two in a row indicate another problem, such as a reused client ID.
-const maxFinished = 3
-
 // Acquire implements [sema.Service]. The package documentation describes how it handles an earlier
 // acquire of the same name whose outcome is unknown.
 func (s *Session) Acquire(ctx context.Context, name, owner string, timeout time.Duration) (sema.Info, error) {
@@ -39,7 +35,7 @@ func (s *Session) Acquire(ctx context.Context, name, owner string, timeout time.
 			return info, nil
 		case errors.Is(err, sema.ErrAttemptFinished):
 			a.end()
-			if finished == maxFinished {
+			if !a.recordFinished(finished) {
 				return sema.Info{}, err
 			}
 			resumed = false

@@ -1,24 +1,40 @@
 package session
 
 import (
-	"crypto/rand"
 	"sync"
 
 	"github.com/semanode/sema"
 )
 
-// NewClientID returns a random 16-byte client ID.
-func NewClientID() (id sema.ClientID) {
-	_, _ = rand.Read(id[:]) // never returns an error; it crashes the process instead
-	return id
-}
+const (
+	// maxNext is the highest number from which a sequence continues. Even after a skip, every Seq is then below 2^53,
+	// and so exact as a JSON number.
+	maxNext = 1<<53 - maxSkip
+
+	// retireAfter is the number of finished attempts of one acquire that suggests that a copy of the process uses the
+	// same client IDs. A single one also follows a lost response, and a new ID could exceed the quota of clients.
+	retireAfter = 2
+	// maxFinished limits the further finished attempts of that acquire, which no copy can have caused.
+	maxFinished = 3
+)
+
+// numbering selects how a client ID without open attempts continues.
+type numbering int
+
+const (
+	consecutive numbering = iota
+	withSkips             // skips a random count of numbers, so that restored copies send different keys
+)
 
 // attempts assigns sequence numbers to the acquires of a client, and tracks which are open. It is safe
 // for concurrent use.
 type attempts struct {
-	mu      sync.Mutex  // also guards each sequence
-	current *sequence   // used for new attempts
-	idle    []*sequence // earlier sequences whose attempts are all closed
+	numbering numbering
+
+	mu         sync.Mutex  // also guards each sequence
+	current    *sequence   // used for new attempts
+	idle       []*sequence // earlier sequences whose attempts are all closed
+	generation int         // sequences of earlier generations are retired
 }
 
 // sequence is a client ID together with its attempts. The cluster stores the outcome of every attempt
@@ -28,6 +44,7 @@ type attempts struct {
 type sequence struct {
 	owner      *attempts // its mu guards this sequence
 	client     sema.ClientID
+	generation int
 	lowestOpen uint64 // the lowest open Seq, or next if none is open
 	next       uint64 // the next unused Seq
 	// open has one bit for each Seq from lowestOpen to next, at index Seq % MaxOpenAttempts.
@@ -40,14 +57,22 @@ type Attempt struct {
 	seq  uint64
 }
 
-func newAttempts(id sema.ClientID) *attempts {
-	as := new(attempts)
+func newAttempts(id sema.ClientID, n numbering) *attempts {
+	as := &attempts{numbering: n}
 	as.current = as.newSequence(id)
 	return as
 }
 
 func (as *attempts) newSequence(id sema.ClientID) *sequence {
-	return &sequence{owner: as, client: id, lowestOpen: 1, next: 1}
+	return &sequence{owner: as, client: id, generation: as.generation, lowestOpen: 1, next: 1}
+}
+
+// canBegin reports whether the sequence can open another attempt. Its owner's mu must be held.
+func (id *sequence) canBegin() bool {
+	retired := id.generation != id.owner.generation
+	exhausted := id.next > maxNext
+	full := id.next-id.lowestOpen >= sema.MaxOpenAttempts
+	return !retired && !exhausted && !full
 }
 
 func bit(seq uint64) (word int, mask uint64) {
@@ -59,7 +84,7 @@ func (as *attempts) begin() Attempt {
 	as.mu.Lock()
 	defer as.mu.Unlock()
 	id := as.current
-	if id.next-id.lowestOpen >= sema.MaxOpenAttempts {
+	for !id.canBegin() {
 		if last := len(as.idle) - 1; last >= 0 {
 			id = as.idle[last]
 			as.idle = as.idle[:last]
@@ -68,11 +93,35 @@ func (as *attempts) begin() Attempt {
 		}
 		as.current = id
 	}
+	noneOpen := id.lowestOpen == id.next
+	if noneOpen && as.numbering == withSkips {
+		id.next += randomSkip()
+		id.lowestOpen = id.next
+	}
 	a := Attempt{from: id, seq: id.next}
 	word, mask := bit(a.seq)
 	id.open[word] |= mask
 	id.next++
 	return a
+}
+
+// recordFinished records that a is the nth attempt of its acquire that failed with [sema.ErrAttemptFinished], and
+// reports whether the acquire may make another. The caller must not undo a, whose lock another copy may hold.
+func (a Attempt) recordFinished(n int) (tryAgain bool) {
+	if n == retireAfter {
+		a.from.retireGeneration()
+	}
+	return n < retireAfter+maxFinished
+}
+
+// retireGeneration prevents new attempts under this client ID, and under the others that may have been copied with it.
+func (id *sequence) retireGeneration() {
+	as := id.owner
+	as.mu.Lock()
+	defer as.mu.Unlock()
+	if id.generation == as.generation { // concurrent acquires move to the same new ID
+		as.generation++
+	}
 }
 
 // end closes an attempt whose outcome is known or no longer needed. The attempt may already be closed.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -326,13 +327,14 @@ func TestUnrecognizedStatusIsAnError(t *testing.T) {
 }
 
 func TestFinishedWaitIsReplaced(t *testing.T) {
-	for finished, want := range map[int]error{2: nil, 3: sema.ErrAttemptFinished} {
+	for finished, want := range map[int]error{4: nil, 5: sema.ErrAttemptFinished} {
 		withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
-			failNext(node, []error{sema.ErrAttemptFinished, sema.ErrAttemptFinished, sema.ErrAttemptFinished}[:finished]...)
+			failNext(node, slices.Repeat([]error{sema.ErrAttemptFinished}, finished)...)
 			if got := <-obtain(t.Context(), s, waitRequest); !errors.Is(got.err, want) {
 				t.Errorf("after %d finished attempts: %+v, want %v", finished, got, want)
 			}
-			expect(t, node, "wait a seq 1 open 1", "wait a seq 2 open 2", "wait a seq 3 open 3")
+			expect(t, node, "wait a seq 1 open 1", "wait a seq 2 open 2", // and then under a new client ID:
+				"wait a seq 1 open 1", "wait a seq 2 open 2", "wait a seq 3 open 3")
 			expectNoOpenAttempts(t, node, s)
 		})
 	}

@@ -383,14 +383,15 @@ func TestFinishedAttemptIsReplaced(t *testing.T) {
 		}
 		expect(t, node, "acquire a seq 1 open 1", "acquire a seq 1 open 1 again", "touch a token 1 open 1", "acquire a seq 2 open 2")
 	})
-	t.Run("gives up after three", func(t *testing.T) {
+	t.Run("gives up after three under a new client ID", func(t *testing.T) {
 		node := new(fakenode.Node)
 		s := session.New(node, id)
 		node.Intercept(func(context.Context, any, func() error) error { return sema.ErrAttemptFinished })
 		if _, err := s.Acquire(t.Context(), "a", "me", timeout); !errors.Is(err, sema.ErrAttemptFinished) {
 			t.Errorf("got %v", err)
 		}
-		expect(t, node, "acquire a seq 1 open 1", "acquire a seq 2 open 2", "acquire a seq 3 open 3")
+		expect(t, node, "acquire a seq 1 open 1", "acquire a seq 2 open 2",
+			"acquire a seq 1 open 1", "acquire a seq 2 open 2", "acquire a seq 3 open 3")
 	})
 }
 
