@@ -18,6 +18,7 @@ const (
 	peerTLSFlags    = "--peer-tls-ca, with a node certificate in --tls-cert and --tls-key (Config.PeerTLS)"
 	clientTLSFlags  = "--tls-cert and --tls-key (Config.TLS)"
 	clientAuthFlags = "--tls-client-ca (to require client certificates) or --access-file (Config.TLS.ClientAuth or Config.AccessFile)"
+	accessFileFlag  = "--access-file (Config.AccessFile)"
 )
 
 // validateListen rejects ports that anyone on the network could use, unless Insecure is set.
@@ -63,7 +64,8 @@ func (l Opening) String() string {
 // Openings returns the ports that the configuration leaves unprotected. The node logs a warning for
 // each at startup. A loopback port is open to every local process, but is reported only if the
 // node's other port authenticates its callers, because a local process could then bypass that
-// check.
+// check. InsecureTokens without client authentication is reported on any address, because it suggests
+// that a proxy exposes the port.
 func (c Config) Openings() (all []Opening) {
 	if c.Host.Network != nil {
 		return nil
@@ -80,6 +82,12 @@ func (c Config) Openings() (all []Opening) {
 			despite = ", bypassing client authentication by joining the cluster as a voter"
 		}
 		all = append(all, Opening{"raft-addr", c.RaftAddr, "listening without TLS: " + who + " has full access" + despite, peerTLSFlags})
+	}
+	expectsTokens := c.GRPCAddr != "" && c.InsecureTokens
+	admitsAnyone := known && !checksClients
+	if expectsTokens && admitsAnyone {
+		what := "access tokens are not checked: anyone who can reach the port or its proxy can acquire and release any lock"
+		all = append(all, Opening{"grpc-addr", c.GRPCAddr, what, accessFileFlag})
 	}
 	if c.GRPCAddr == "" || !beyondLoopback(c.GRPCAddr) {
 		return all

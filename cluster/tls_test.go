@@ -179,6 +179,12 @@ func TestOpeningsReportUnprotectedPorts(t *testing.T) {
 		{"insecure", cluster.Config{RaftAddr: remote, GRPCAddr: remote, Insecure: true}, []string{"raft-addr full access --peer-tls-ca", "grpc-addr acquire and release any lock --tls-cert --tls-client-ca"}},
 		{"insecure with an access file", cluster.Config{RaftAddr: remote, GRPCAddr: remote, Insecure: true, AccessFile: "f"}, []string{"raft-addr anyone full access joining --peer-tls-ca", "grpc-addr tokens rejected --tls-cert"}},
 		{"insecure tokens", cluster.Config{RaftAddr: local, GRPCAddr: remote, PeerTLS: peer, Insecure: true, InsecureTokens: true, AccessFile: "f"}, []string{"grpc-addr read reuse tokens --tls-cert"}},
+
+		{"unchecked tokens", cluster.Config{RaftAddr: local, GRPCAddr: remote, Insecure: true, InsecureTokens: true}, []string{"grpc-addr tokens not checked --access-file", "grpc-addr without TLS"}},
+		{"unchecked tokens, loopback", cluster.Config{RaftAddr: local, GRPCAddr: local, InsecureTokens: true}, []string{"grpc-addr tokens not checked --access-file"}},
+		{"insecure tokens without a client port", cluster.Config{RaftAddr: local, InsecureTokens: true}, nil},
+		{"insecure tokens with mutual TLS", cluster.Config{RaftAddr: local, GRPCAddr: remote, PeerTLS: peer, TLS: verified, InsecureTokens: true}, nil},
+		{"insecure tokens with a custom TLS callback", cluster.Config{RaftAddr: local, GRPCAddr: remote, TLS: custom, InsecureTokens: true}, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.cfg.ID = "n1"
