@@ -72,17 +72,21 @@ export function startProgram(t, file, args, variables) {
 
 /**
  * Starts a TCP proxy to a node. `peak` is the largest number of open connections, and `total` counts all connections.
- * While `cut` is set, the proxy drops all traffic.
+ * While `cut` is set, the proxy drops all traffic. If `losesResponse` is set, the next response ends its connection.
  */
 export async function startProxy(t, node) {
   const [host, port] = node.endpoints[0].split(":");
   const open = new Set();
-  const proxy = { peak: 0, total: 0, cut: false };
+  const proxy = { peak: 0, total: 0, cut: false, losesResponse: false };
   const server = createServer({ noDelay: true }, (near) => {
     const far = connect({ host, port, noDelay: true });
     open.add(near);
     proxy.total++;
     proxy.peak = Math.max(proxy.peak, open.size);
+    far.on("data", () => {
+      if (proxy.losesResponse) near.destroy();
+      proxy.losesResponse = false;
+    });
     for (const [from, to] of [
       [near, far],
       [far, near],

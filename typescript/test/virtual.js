@@ -138,6 +138,7 @@ export async function fakeNode(reply, { streams = false } = {}) {
 
 /** The fields of a Call that a fake node serves. */
 const OPERATIONS = { 3: "acquire", 5: "touch" };
+const ERROR_CODES = { NOT_LEADER: 4, ATTEMPT_FINISHED: 7, UNAUTHENTICATED: 11 };
 
 async function serveStreams(path, receive) {
   const server = http2.createServer().on("stream", (stream) => {
@@ -177,7 +178,7 @@ function encodeAnswer(id, kind, { name = "", owner = "", token = "1", createdAt,
   };
   const detail = () => {
     out.bytes(1, "/sema.v1.ErrorDetail");
-    nest(2, () => out.uint(1, error?.code === "UNAUTHENTICATED" ? 11 : 4));
+    nest(2, () => out.uint(1, ERROR_CODES[error?.code] ?? ERROR_CODES.NOT_LEADER));
   };
   const grant = () => {
     out.uint(1, 1).bytes(2, name).bytes(3, owner).uint(5, BigInt(token));

@@ -1,13 +1,19 @@
 // One attempt of an acquire. All of its requests have the same idempotency key, so it takes effect at most once.
 
 import { monotonic } from "../clock.js";
-import { LockRevokedError, OutcomeUnknownError, UnavailableError } from "../errors.js";
+import { LockRevokedError, NotHeldError, OutcomeUnknownError, UnavailableError } from "../errors.js";
 import type { AcquireRequest, AttemptKey, Fields } from "../protocol.js";
 import type { Call } from "./call.js";
 import { isRefusal } from "./refusal.js";
 import { isHold, type Session } from "./session.js";
 import type { Scope } from "./sync.js";
 import * as timeouts from "./timeouts.js";
+
+/**
+ * This many finished attempts of one acquire suggest that a copy of the process uses the client ID. A lost response can
+ * cause a single one, and a new ID counts toward the `clients` quota.
+ */
+const RETIRE_AFTER = 2;
 
 /** What the attempts of one acquire share. Times are values of monotonic. */
 export class AcquireState {
@@ -20,6 +26,8 @@ export class AcquireState {
   readonly respondBy: number;
   /** The number of grants that expired before the client could renew them. */
   expiredGrants = 0;
+  /** The number of attempts that the cluster has reported as finished. */
+  finishedAttempts = 0;
 
   constructor(session: Session, request: AcquireRequest, scope: Scope) {
     const now = monotonic();
@@ -51,6 +59,8 @@ export class Attempt {
   readonly key: AttemptKey;
   /** The attempt may have a queue position or the lock. */
   needsUndo = false;
+  /** The cluster has reported the attempt as finished. An undo could then release the lock of a restored copy. */
+  finished = false;
   /** The last request got no response. */
   retry = false;
   readonly #state: AcquireState;
@@ -90,6 +100,7 @@ export class Attempt {
     } catch (error) {
       // After a cutoff, the lock stays held although the acquire has failed.
       if (error instanceof LockRevokedError) this.needsUndo = true;
+      if (error instanceof NotHeldError) this.#noteFinished();
       throw error;
     } finally {
       // One try may be granted although another is refused.
@@ -97,7 +108,14 @@ export class Attempt {
     }
   }
 
-  /** Ends an attempt that leaves nothing behind, or whose lock a holder has taken over. */
+  #noteFinished(): void {
+    const state = this.#state;
+    this.finished = true;
+    state.finishedAttempts++;
+    if (state.finishedAttempts === RETIRE_AFTER) state.session.attempts.retire(this.key.client);
+  }
+
+  /** Ends an attempt that is finished or leaves nothing behind, or whose lock a holder has taken over. */
   end(): void {
     this.#state.session.attempts.end(this.key);
   }

@@ -22,7 +22,13 @@ const MAX_TIME = 1e12;
 const STATUSES = [undefined, "ACQUIRED", "RELEASED_IN_THE_MEAN_TIME", "OWNED_BY_SOMEONE_ELSE", "FORCED_RELEASED"];
 const CUTOFFS = [undefined, "maximum", "revoked"];
 /** The errors that have the same meaning in both APIs. */
-const ERROR_CODES: Record<number, string> = { 2: "NOT_HELD", 4: "NOT_LEADER", 5: "OVERLOADED", 6: "OUTCOME_UNKNOWN" };
+const ERROR_CODES: Record<number, string> = {
+  2: "NOT_HELD",
+  4: "NOT_LEADER",
+  5: "OVERLOADED",
+  6: "OUTCOME_UNKNOWN",
+  7: "ATTEMPT_FINISHED",
+};
 /** INVALID, DENIED, UNAUTHENTICATED, LIMIT and UPGRADING, which mean that the request had no effect. */
 const REJECTIONS = [1, 10, 11, 12, 13];
 const NOT_HELD = "no lock is held with this token: stop any work that depends on it";
@@ -141,7 +147,8 @@ function translateError(status: Message | undefined): Translation {
   if (!code) return { status: 500, rejected: REJECTIONS.includes(detail.number(1)) };
   const reason = detail.number(6) ? cutoffReason(detail.number(6)) : undefined;
   if (code === "NOT_HELD") return { status: 409, body: { error: { code, message: NOT_HELD, reason } } };
-  return { status: 503, body: { error: { code, message: status.text(2), reason } } };
+  const body = { error: { code, message: status.text(2), reason } };
+  return { status: code === "ATTEMPT_FINISHED" ? 410 : 503, body };
 }
 
 function cutoffReason(number: number): string {
