@@ -6,6 +6,7 @@ import static io.github.semanode.Timeouts.SECOND;
 import io.github.semanode.internal.proto.AcquireRequest;
 import io.github.semanode.internal.proto.Answer;
 import io.github.semanode.internal.proto.Call;
+import io.github.semanode.internal.proto.ErrorCode;
 import io.github.semanode.internal.proto.Info;
 import io.github.semanode.internal.proto.Part;
 import io.github.semanode.internal.proto.Status;
@@ -26,6 +27,7 @@ final class AcquireCall extends Request {
 
     private long firstSentAt = NEVER;
     private @Nullable Info holder;
+    private boolean finished;
 
     AcquireCall(Acquisition acquisition, Session session, LockOptions options, boolean waits) {
         super(session.cluster(), waits ? Kind.WAIT : Kind.ACQUIRE);
@@ -49,6 +51,11 @@ final class AcquireCall extends Request {
     @Nullable
     Info holder() {
         return holder;
+    }
+
+    /** Reports whether the cluster rejected the attempt as finished. An undo could release a restored copy's lock. */
+    boolean isFinished() {
+        return finished;
     }
 
     @Override
@@ -101,6 +108,7 @@ final class AcquireCall extends Request {
 
     @Override
     void failed(Failure failure) {
+        finished = failure.code() == ErrorCode.ATTEMPT_FINISHED;
         acquisition.attemptFailed(this, failure);
     }
 

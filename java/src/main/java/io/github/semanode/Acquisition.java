@@ -1,6 +1,5 @@
 package io.github.semanode;
 
-import io.github.semanode.internal.proto.ErrorCode;
 import io.github.semanode.internal.proto.Info;
 import io.github.semanode.internal.proto.Status;
 import java.util.function.Consumer;
@@ -8,7 +7,8 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * One acquire, from the caller's request until the caller has a {@link Hold} or an error. It is the only owner of its
- * attempts and grants, and undoes each one that may exist in the cluster but does not reach the caller.
+ * attempts and grants, and undoes each one that may exist in the cluster but does not reach the caller, unless the
+ * cluster has reported it as finished.
  */
 final class Acquisition implements Watchdog.Dependent {
     /**
@@ -23,6 +23,11 @@ final class Acquisition implements Watchdog.Dependent {
 
     /** If this many grants expire before the client can use them, the TTL is probably too short. */
     private static final int MAX_EXPIRED_GRANTS = 3;
+    /**
+     * This many finished attempts suggest that a copy of the process uses the client ID. A lost response can cause a
+     * single one, and a new ID counts toward the {@code clients} quota.
+     */
+    private static final int RETIRE_AFTER = 2;
 
     private final Session session;
     private final LockOptions options;
@@ -41,6 +46,7 @@ final class Acquisition implements Watchdog.Dependent {
     private @Nullable Renewer unconfirmed;
 
     private int expiredGrants;
+    private int finishedAttempts;
 
     /** Creates an acquisition that waits for at most {@code wait}, which may be 0 or {@link Timeouts#NEVER}. */
     Acquisition(Session session, LockOptions options, long wait, Receiver receiver) {
@@ -127,8 +133,8 @@ final class Acquisition implements Watchdog.Dependent {
     }
 
     void attemptFailed(AcquireCall call, Failure failure) {
-        if (failure.code() == ErrorCode.ATTEMPT_FINISHED) {
-            grantExpired();
+        if (call.isFinished()) {
+            attemptFinished(call);
         } else if (call.key().mayBeCopied()) {
             newAttempt();
         } else {
@@ -170,6 +176,18 @@ final class Acquisition implements Watchdog.Dependent {
             end(outcome -> {});
             receiver.granted(new Hold(session, options, renewer));
             session.watchdog().remove(this);
+        }
+    }
+
+    private void attemptFinished(AcquireCall call) {
+        finishedAttempts++;
+        if (finishedAttempts == RETIRE_AFTER) {
+            session.attempts().retire(call.key());
+        }
+        if (finishedAttempts > RETIRE_AFTER) {
+            grantExpired();
+        } else {
+            newAttempt();
         }
     }
 
@@ -241,7 +259,7 @@ final class Acquisition implements Watchdog.Dependent {
 
     private void discard(AcquireCall call, Consumer<Release.Outcome> afterUndo) {
         call.abandon();
-        if (call.mayHaveApplied()) {
+        if (call.mayHaveApplied() && !call.isFinished()) {
             Release.undo(session, options, call.key(), afterUndo);
         } else {
             call.key().close();

@@ -2,7 +2,7 @@ package io.github.semanode;
 
 import com.google.protobuf.ByteString;
 import io.github.semanode.internal.proto.Attempt;
-import java.security.SecureRandom;
+import java.nio.ByteBuffer;
 import java.util.ArrayDeque;
 import java.util.BitSet;
 import java.util.Deque;
@@ -11,10 +11,18 @@ import org.jspecify.annotations.Nullable;
 /**
  * Allocates idempotency keys. The cluster stores the outcomes of a client ID from its lowest open key onward, and
  * limits their number. If one key stays open for long, later ones therefore use another ID.
+ *
+ * <p>Restored copies of a process have the same client IDs, and with equal numbers they would receive the same grant.
+ * The clocks do not reveal every restore, so random skips keep the numbers apart. The cluster reports the attempts of a
+ * copy that falls behind as finished, and that copy then retires its IDs.
  */
 final class Attempts {
     private static final int MAX_OPEN = 1024;
     private static final int CLIENT_ID_BYTES = 16;
+    /** A client ID without open keys skips fewer than this many numbers. */
+    private static final long MAX_SKIP = 1L << 30;
+    /** Beyond this number, another skip could exceed the integers that a JSON number represents exactly. */
+    private static final long MAX_NEXT = (1L << 53) - MAX_SKIP;
 
     /** The idempotency key of one acquire and of all its tries. */
     static final class Key {
@@ -60,6 +68,7 @@ final class Attempts {
         private final ByteString client = newClientId();
         private final int pauses = clock.pauses();
         private final int wallJumps = clock.wallJumps();
+        private final int generation = currentGeneration;
         private final BitSet open = new BitSet(MAX_OPEN);
         private long lowestOpen = 1;
         private long next = 1;
@@ -68,12 +77,21 @@ final class Attempts {
             return pauses != clock.pauses();
         }
 
+        boolean isRetired() {
+            return generation != currentGeneration;
+        }
+
         /** A new ID costs little, so even an unconfirmed gap is a reason for one. */
         boolean hasFreeKey() {
-            return next - lowestOpen < MAX_OPEN && wallJumps == clock.wallJumps();
+            boolean hasCapacity = next - lowestOpen < MAX_OPEN && next <= MAX_NEXT;
+            return hasCapacity && !isRetired() && wallJumps == clock.wallJumps();
         }
 
         Key open() {
+            if (open.isEmpty()) {
+                next += Math.floorMod(entropy.draw(), MAX_SKIP);
+                lowestOpen = next;
+            }
             open.set(bit(next));
             return new Key(this, next++);
         }
@@ -93,8 +111,10 @@ final class Attempts {
     }
 
     private final Clock clock;
+    private final Entropy entropy = Entropy.ofSystem();
     private final Deque<Sequence> idle = new ArrayDeque<>();
     private @Nullable Sequence current;
+    private int currentGeneration;
 
     Attempts(Clock clock) {
         this.clock = clock;
@@ -107,14 +127,22 @@ final class Attempts {
         return current.open();
     }
 
+    /** Stops using all existing client IDs, unless that of the key is already retired. Open keys stay valid. */
+    void retire(Key key) {
+        if (!key.sequence.isRetired()) {
+            currentGeneration++;
+        }
+    }
+
     private static int bit(long number) {
         return (int) (number % MAX_OPEN);
     }
 
-    /** Uses a new generator, because the state of an existing one would be the same in every copy. */
-    private static ByteString newClientId() {
-        byte[] id = new byte[CLIENT_ID_BYTES];
-        new SecureRandom().nextBytes(id);
-        return ByteString.copyFrom(id);
+    private ByteString newClientId() {
+        ByteBuffer id = ByteBuffer.allocate(CLIENT_ID_BYTES);
+        while (id.hasRemaining()) {
+            id.putLong(entropy.draw());
+        }
+        return ByteString.copyFrom(id.array());
     }
 }

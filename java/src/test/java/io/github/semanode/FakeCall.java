@@ -151,7 +151,7 @@ final class FakeCall {
         return Info.newBuilder().setStatus(Status.ACQUIRED).setToken(token).setCreatedAt(CREATED_AT);
     }
 
-    private void respond(Answer.Builder answer) {
+    void respond(Answer.Builder answer) {
         answer.setId(call.getId()).setLeader(leader);
         responder.accept(answer.build());
     }

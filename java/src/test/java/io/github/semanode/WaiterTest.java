@@ -122,10 +122,15 @@ class WaiterTest extends VirtualTimeFixture {
         }
         List<FakeCall> waits = next(WAIT, waiters);
         assertThat(waits.stream().map(FakeCall::key).distinct().count()).isEqualTo(waiters);
+        List<List<Object>> firstKeys = waits.stream()
+                .filter(wait -> wait.attempt().getSeq() == wait.attempt().getLowestOpen())
+                .map(FakeCall::key)
+                .toList();
+        assertThat(firstKeys).hasSize(3);
         assertThat(waits)
                 .map(FakeCall::attempt)
                 .allMatch(attempt -> attempt.getSeq() - attempt.getLowestOpen() < 1_024)
-                .allMatch(attempt -> attempt.getLowestOpen() == 1);
+                .allMatch(attempt -> firstKeys.contains(List.of(attempt.getClient(), attempt.getLowestOpen())));
     }
 
     /** Returns the node that has the waiter's fourth try. */
