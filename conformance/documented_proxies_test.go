@@ -73,6 +73,7 @@ func (p *proxyScene) run() {
 	p.start(p.scene, p.documentedBlock(p.heading), p.startForeignSite())
 	p.eventually(p.probeRoutes)
 
+	p.checkTokenRequired()
 	p.checkFailovers()
 	p.checkNoLeaks()
 	p.checkHealthChecks()
@@ -87,15 +88,34 @@ func (p *proxyScene) startNodes() {
 		p.caFile = p.writePEM(ca.pem())
 		p.clientTLS = verifying(ca, name)
 		config.TLS = p.clientTLS
-		config.Flags = []string{"--tls-cert", keyPair, "--tls-key", keyPair, "--insecure"} // the peers use no TLS
+		config.Flags = []string{
+			"--access-file", nodes.AccessFile,
+			"--tls-cert", keyPair,
+			"--tls-key", keyPair,
+			"--insecure", // the peers use no TLS
+		}
 	} else {
 		p.clientTLS = verifying(p.ns.systemCA, publicHost)
-		config.Flags = strings.Fields(p.documented("`(--insecure .*?)`"))
+		config.Flags = strings.Fields(p.documented("`(--[^`]*--insecure-tokens[^`]*)`"))
 	}
 	cluster, err := nodes.StartOnHosts(p.ctx, config)
 	p.must(err)
 	p.t.Cleanup(cluster.Close)
 	p.cluster = cluster
+}
+
+// checkTokenRequired requires status 401 for requests without a token, in a whole round of the proxy's rotation.
+func (p *proxyScene) checkTokenRequired() {
+	ctx, cancel := context.WithTimeout(p.ctx, poll.Patience)
+	defer cancel()
+	for _, newRequest := range []func(context.Context, string) *http.Request{acquireProbe, statusProbe} {
+		for range nodeIPs {
+			req := newRequest(ctx, publicURL)
+			if _, err := fetch(req, p.clientTLS, http.StatusUnauthorized); err != nil {
+				p.failf("request without a token: %v", err)
+			}
+		}
+	}
 }
 
 // checkFailovers requires that every client keeps a lock and a queue position through a killed leader and a rolling restart.
@@ -178,7 +198,7 @@ func (p *proxyScene) probeRoutes(ctx context.Context) error {
 		for range nodeIPs {
 			req := newRequest(ctx, publicURL)
 			req.Header.Set("Authorization", "Bearer "+p.token)
-			if _, err := fetch(req, p.clientTLS); err != nil {
+			if _, err := fetch(req, p.clientTLS, http.StatusOK); err != nil {
 				return err
 			}
 		}
@@ -199,7 +219,7 @@ func (p *proxyScene) requireForeignSite() {
 	ctx, cancel := context.WithTimeout(p.ctx, poll.Patience)
 	defer cancel()
 	for _, req := range []*http.Request{httpProbe(ctx, url), grpcProbe(ctx, url)} {
-		body, err := fetch(req, verifying(p.ns.systemCA, foreignHost))
+		body, err := fetch(req, verifying(p.ns.systemCA, foreignHost), http.StatusOK)
 		p.must(err)
 		if body != foreignHost {
 			p.failf("%s did not reach its site: the response is %q", req.URL, body)
@@ -211,6 +231,15 @@ func httpProbe(ctx context.Context, url string) *http.Request {
 	return valueOf(http.NewRequestWithContext(ctx, http.MethodGet, url+"/v1/get?stale&name=ready", nil))
 }
 
+func statusProbe(ctx context.Context, url string) *http.Request {
+	return valueOf(http.NewRequestWithContext(ctx, http.MethodGet, url+"/v1/status", nil))
+}
+
+func acquireProbe(ctx context.Context, url string) *http.Request {
+	body := strings.NewReader(`{"name": "probe"}`)
+	return valueOf(http.NewRequestWithContext(ctx, http.MethodPost, url+"/v1/acquire", body))
+}
+
 func grpcProbe(ctx context.Context, url string) *http.Request {
 	emptyMessage := strings.NewReader("\x00\x00\x00\x00\x00")
 	req := valueOf(http.NewRequestWithContext(ctx, http.MethodPost, url+"/grpc.health.v1.Health/Check", emptyMessage))
@@ -218,8 +247,8 @@ func grpcProbe(ctx context.Context, url string) *http.Request {
 	return req
 }
 
-// fetch sends a request on a new connection, and returns the body of a response with status 200.
-func fetch(req *http.Request, config *tls.Config) (string, error) {
+// fetch sends a request on a new connection, and returns the body of a response with the expected status.
+func fetch(req *http.Request, config *tls.Config, wantStatus int) (string, error) {
 	isGRPC := req.Header.Get("Content-Type") == "application/grpc"
 	transport := &http.Transport{TLSClientConfig: config.Clone(), DisableKeepAlives: true, Protocols: new(http.Protocols)}
 	transport.Protocols.SetHTTP1(!isGRPC)
@@ -230,8 +259,8 @@ func fetch(req *http.Request, config *tls.Config) (string, error) {
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
-	if resp.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("%s: status %d: %s", req.URL, resp.StatusCode, body)
+	if resp.StatusCode != wantStatus {
+		return "", fmt.Errorf("%s: status %d, want %d: %s", req.URL, resp.StatusCode, wantStatus, body)
 	}
 	return string(body), err
 }

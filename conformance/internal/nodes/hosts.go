@@ -11,13 +11,16 @@ import (
 	"strings"
 )
 
+// AccessFile is a placeholder in [HostsConfig.Flags] for the path of an access file that admits [HostsConfig.AccessToken].
+const AccessFile = "access.yaml"
+
 // HostsConfig describes a cluster in which each node has its own IP address and the ports that the manual uses.
 type HostsConfig struct {
 	Semanode    string   // path of the executable
 	Dir         string   // for data directories and logs
 	Hosts       []string // IPv4 addresses in the suite's own network namespace
 	AccessToken string   // for the suite and the clients under test
-	Flags       []string // further flags of every node
+	Flags       []string // further flags of every node; see AccessFile
 	// TLS is for the suite's own requests, if Flags enable TLS. Such nodes advertise a closed port, so that no client can
 	// bypass its endpoint.
 	TLS *tls.Config
@@ -49,8 +52,10 @@ func (c *Cluster) startOnHosts(ctx context.Context, cfg HostsConfig) error {
 			"--grpc-addr", n.clientAddr,
 			"--grpc-advertise", n.advertised,
 			"--metrics-addr", n.metricsAddr,
-			"--access-file", n.accessPath,
 		}, cfg.Flags)
+		if i := slices.Index(n.args, AccessFile); i >= 0 {
+			n.args[i] = n.accessPath
+		}
 		if err := n.writeAccessFile(); err != nil {
 			return err
 		}
