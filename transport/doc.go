@@ -17,9 +17,11 @@
 // # Wire protocol
 //
 // The protocol is defined and documented in proto/sema/v1/sema.proto and the other files in that
-// directory. A message is at most 1 MiB. The protocol also uses three metadata keys:
+// directory. A message is at most 1 MiB. The protocol also uses these metadata keys:
 //
 //   - "sema-forwarded" marks a forwarded call.
+//   - "sema-id-only" makes Status return only the cluster's ID. Like a health check, that needs no
+//     permission, counts toward no limit and is not audited. Older nodes ignore the key.
 //   - "sema-leader" is the leader's address, in the response header of a node that forwarded the
 //     call.
 //   - "sema-node" is the ID of the responding node.
