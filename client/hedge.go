@@ -145,7 +145,7 @@ func (ns *nodes) pickForRenewal(tried []*node, open map[*node]int) (n, conn *nod
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	for _, other := range slices.Concat(ns.endpoints, ns.hinted) {
-		if len(open) == 0 && !n.established() && other.established() {
+		if len(open) == 0 && !n.established() && other.established() && !other.check.paused() {
 			n = other // if all nodes are slow, a suspected one responds a handshake sooner
 		}
 	}

@@ -65,6 +65,7 @@ var scenarios = []scenario{
 	{name: "BalancedFollowerPaused", run: balancedFollowerPaused, target: nodes.Follower, cluster: balanced},
 	{name: "FollowerCannotForward", run: followerCannotForward, target: nodes.Follower},
 	{name: "RecreatedCluster", run: recreatedCluster},
+	{name: "LeaderAddressOfAnotherCluster", run: leaderAddressOfAnotherCluster},
 	{name: "RestoredCluster", run: restoredCluster},
 	{name: "ClockTokens", run: clockTokens, cluster: nodes.Config{ClockTokens: true}},
 	{name: "DeadPooledConnections", run: deadPooledConnections},

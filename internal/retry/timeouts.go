@@ -52,6 +52,9 @@ const (
 	LeaderSearchTime = 5 * time.Second
 )
 
+// The pause after a hinted address has failed the check of its cluster ID doubles between these limits.
+const MinClusterCheckPause, MaxClusterCheckPause = time.Second, time.Minute
+
 // Probes of a node that has pending calls and sends nothing.
 const (
 	CheckInterval      = 350 * time.Millisecond // how often its connection is checked

@@ -40,6 +40,8 @@ type Config struct {
 	// Balancers is the number of load balancers in front of the nodes. If there are any, they are the only endpoints, and
 	// every node advertises the address of the first, so that a leader hint cannot lead around them.
 	Balancers int
+	// Advertise, if not empty, is the address that every node advertises instead of its proxy's.
+	Advertise string
 	// HTTPProxies puts a reverse proxy between each node and its proxy for the client under test.
 	HTTPProxies bool
 	// Metrics makes the nodes serve their metrics, which [Cluster.Commands] requires.
@@ -104,7 +106,7 @@ func (c *Cluster) start(ctx context.Context, cfg Config) error {
 		if cfg.RejectHTTP2 {
 			n.Proxy.RejectHTTP2()
 		}
-		n.advertised = n.Proxy.Addr()
+		n.advertised = cmp.Or(cfg.Advertise, n.Proxy.Addr())
 		peers = append(peers, n.ID+"="+n.raftProxy.Addr())
 	}
 	for range cfg.Balancers {

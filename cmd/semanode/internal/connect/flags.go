@@ -33,6 +33,8 @@ type Flags struct {
 	Printer   func() output.Printer // nil unless the command has --output
 	// Report prints the warning that no node responds, unless there is a Logger. By default, it writes to stderr.
 	Report func(line string)
+	// Warn is like Report for the warning that the client does not use the leader's advertised address.
+	Warn func(line string)
 
 	warning *noResponseWarning
 }
@@ -50,6 +52,7 @@ func AddFlags(cmd *cobra.Command) *Flags {
 // Timeout.
 func (r *Flags) AddEndpoints(cmd *cobra.Command) {
 	r.Report = func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), "semanode: "+line) }
+	r.Warn = r.Report
 	r.warning = new(noResponseWarning)
 	cmd.Flags().StringVar(&r.Endpoints, "endpoints", DefaultEndpoint,
 		"node addresses, `HOST:PORT,...`, or URLs; one reachable node is enough")
@@ -77,7 +80,7 @@ func (r *Flags) Open() (*Conn, error) {
 		return nil, errors.Join(err, c.closeTLS())
 	}
 	if cfg.Logger == nil {
-		cfg.Logger = noResponseLogger{hclog.NewNullLogger(), r}
+		cfg.Logger = warningLogger{hclog.NewNullLogger(), r}
 	}
 	if c.Client, err = client.New(cfg); err != nil {
 		return nil, errors.Join(err, c.closeTLS())

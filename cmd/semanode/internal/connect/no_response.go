@@ -19,17 +19,21 @@ type noResponseWarning struct {
 	done bool
 }
 
-// noResponseLogger passes the client's warning that no node responds to [Flags.Report], and discards everything else.
-type noResponseLogger struct {
+// warningLogger passes the client's warnings about its connections to [Flags.Report] and [Flags.Warn], and discards
+// everything else.
+type warningLogger struct {
 	hclog.Logger
 	flags *Flags
 }
 
 // Warn implements [hclog.Logger].
-func (l noResponseLogger) Warn(message string, fields ...any) {
+func (l warningLogger) Warn(message string, fields ...any) {
 	for _, field := range fields {
 		if causes, ok := field.(interface{ WithFlags() string }); ok {
 			l.flags.warn(message + ", still trying: " + causes.WithFlags())
+		}
+		if warning, ok := field.(interface{ WarningLine() string }); ok {
+			l.flags.Warn(output.OneLine(errors.New(warning.WarningLine())))
 		}
 	}
 }

@@ -148,6 +148,11 @@ func (l *lockCmd) run(ctx context.Context, r *connect.Flags) error {
 		return err
 	}
 	r.Report = l.reportNoResponse
+	r.Warn = func(line string) {
+		if !l.quiet {
+			l.report(line)
+		}
+	}
 	c, err := r.Open()
 	if err != nil {
 		return err

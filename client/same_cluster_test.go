@@ -1,0 +1,310 @@
+package client_test
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/transport"
+)
+
+// withoutRead, as the cluster ID of an older clusterNode, makes it deny the request for its status.
+const withoutRead = "denied"
+
+// clusterNode is a testNode whose cluster ID can change.
+type clusterNode struct {
+	testNode
+	id         atomic.Value
+	idRequests atomic.Int64
+}
+
+func (m *clusterNode) ClusterID() string {
+	m.idRequests.Add(1)
+	return m.id.Load().(string)
+}
+
+// Save is intercepted like any other call.
+func (m *clusterNode) Save(ctx context.Context, _ sema.SaveRequest, _ io.Writer) error {
+	_, err := m.List(ctx, sema.ListRequest{})
+	return err
+}
+
+// olderNode reports its cluster ID only in a full status.
+type olderNode struct {
+	transport.Backend
+	node *clusterNode
+}
+
+func (o olderNode) Status(context.Context, transport.StatusRequest) (sema.ClusterStatus, error) {
+	id := o.node.ClusterID()
+	if id == withoutRead {
+		return sema.ClusterStatus{}, sema.ErrDenied
+	}
+	return sema.ClusterStatus{ClusterID: id}, nil
+}
+
+// hintScene has a client whose only endpoint names the address of hinted as the leader's. Both start in the cluster "home".
+type hintScene struct {
+	*testing.T
+	forwards, older  bool
+	client           *client.Client
+	log              testutil.Buffer
+	endpoint, hinted *clusterNode
+}
+
+// forHintScenes runs a test for each way in which a client can receive and follow a hint.
+func forHintScenes(t *testing.T, older bool, test func(*hintScene)) {
+	for _, forwards := range []bool{true, false} {
+		for _, unary := range []bool{true, false} {
+			t.Run(fmt.Sprintf("older=%v,forwards=%v,unary=%v", older, forwards, unary), virtual(func(t *testing.T) {
+				s := &hintScene{T: t, forwards: forwards, older: older}
+				var peers *transport.Peers
+				if forwards {
+					peers = newPeers(t)
+				}
+				s.endpoint = s.serve("home", "127.0.0.1:0", peers)
+				s.hinted = s.serve("home", "127.0.0.1:0", nil)
+				s.endpoint.follow(serve(t, nil).addr, s.hinted.addr)
+				s.client = dialWith(t, client.Config{Endpoints: []string{s.endpoint.addr}, Unary: unary, Logger: warningsTo(&s.log)})
+				test(s)
+			}))
+		}
+	}
+}
+
+func (s *hintScene) serve(cluster, addr string, peers *transport.Peers) *clusterNode {
+	m := new(clusterNode)
+	m.id.Store(cluster)
+	cfg := transport.ServerConfig{NodeID: "test", Backend: m, Peers: peers}
+	if s.older {
+		cfg.Backend = olderNode{m, m}
+	}
+	var err error
+	if m.addr, m.kill, err = start(addr, cfg); err != nil {
+		s.Fatal(err)
+	}
+	s.Cleanup(m.kill)
+	return m
+}
+
+// replaceHinted starts a node of the given cluster at the hinted address.
+func (s *hintScene) replaceHinted(cluster string) {
+	s.hinted.kill()
+	s.hinted = s.serve(cluster, s.hinted.addr, nil)
+	time.Sleep(time.Second) // virtual
+}
+
+// work acquires locks for longer than the longest pause between two checks. It returns the number of requests that have
+// arrived at the hinted address. No call may fail if the endpoint forwards it.
+func (s *hintScene) work() (arrived int) {
+	s.Helper()
+	before := len(s.hinted.Requests())
+	for range 10 {
+		_, err := s.client.Acquire(withTimeout(s, time.Second), time.Now().Format(time.TimeOnly), "me", timeout)
+		if err != nil && s.forwards {
+			s.Fatalf("Acquire: %v", err)
+		}
+		time.Sleep(8 * time.Second) // virtual
+	}
+	return len(s.hinted.Requests()) - before
+}
+
+func (s *hintScene) expectMove() {
+	s.Helper()
+	if s.work() == 0 {
+		s.Fatalf("the client does not use the leader of its own cluster; log: %s", &s.log)
+	}
+}
+
+func (s *hintScene) expectStay() {
+	s.Helper()
+	if arrived := s.work(); arrived > 0 {
+		s.Fatalf("%d calls arrived in the cluster %q", arrived, s.hinted.id.Load())
+	}
+}
+
+func (s *hintScene) expectOneWarning(cause string) {
+	s.Helper()
+	if log := s.log.String(); strings.Count(log, "advertised address") != 1 || !strings.Contains(log, cause) {
+		s.Errorf("log = %q, want one warning with %q", log, cause)
+	}
+}
+
+func TestHintsStayInTheCluster(t *testing.T) {
+	for name, test := range map[string]func(*hintScene){
+		"same": func(s *hintScene) {
+			s.expectMove()
+			if a, b := s.endpoint.idRequests.Load(), s.hinted.idRequests.Load(); a != 1 || b != 1 {
+				s.Errorf("the endpoint got %d requests for its ID and the leader %d, want 1 each", a, b)
+			}
+		},
+		"foreign": func(s *hintScene) {
+			s.hinted.id.Store("other")
+			s.expectStay()
+			s.expectOneWarning("another cluster")
+			if requests := s.endpoint.idRequests.Load(); requests > 7 {
+				s.Errorf("the endpoint got %d requests for its ID, want growing pauses", requests)
+			}
+		},
+		"unreachable": func(s *hintScene) {
+			s.hinted.kill()
+			s.expectStay()
+			if requests := s.endpoint.idRequests.Load(); requests > 0 || s.log.String() != "" {
+				s.Errorf("got %d requests for the ID and the log %q, want neither", requests, &s.log)
+			}
+		},
+		"starting": func(s *hintScene) {
+			s.endpoint.id.Store("")
+			s.hinted.id.Store("")
+			s.expectStay()
+			s.hinted.id.Store("home")
+			s.expectStay()
+			s.expectOneWarning("no cluster yet")
+			s.endpoint.id.Store("home")
+			s.expectMove()
+		},
+		"reconnect": func(s *hintScene) {
+			s.expectMove()
+			s.replaceHinted("other")
+			s.expectStay()
+			s.replaceHinted("home")
+			s.expectMove()
+		},
+		"reconnect without the endpoint": func(s *hintScene) {
+			s.expectMove()
+			s.endpoint.kill()
+			s.replaceHinted("home")
+			s.expectMove()
+		},
+		"restored or re-created in place": func(s *hintScene) {
+			s.expectMove()
+			s.endpoint.id.Store("new")
+			s.replaceHinted("new")
+			s.expectMove()
+		},
+		"restored elsewhere": func(s *hintScene) {
+			s.expectMove()
+			s.endpoint.id.Store("new")
+			s.hinted.follow("", "") // the client returns to its endpoint, and its stream stays open
+			_, _ = s.client.Get(withTimeout(s, time.Second), "any")
+			s.hinted.failNext()
+			s.expectStay()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forHintScenes(t, false, test)
+			forHintScenes(t, true, test)
+		})
+	}
+}
+
+func TestHintsOfOlderNodesWithoutReadPermission(t *testing.T) {
+	t.Run("the leader withholds its ID", func(t *testing.T) {
+		forHintScenes(t, true, func(s *hintScene) {
+			s.hinted.id.Store(withoutRead)
+			s.expectStay()
+			s.expectOneWarning("upgrade it")
+		})
+	})
+	t.Run("both withhold it", func(t *testing.T) {
+		forHintScenes(t, true, func(s *hintScene) {
+			s.endpoint.id.Store(withoutRead)
+			s.hinted.id.Store(withoutRead)
+			s.expectMove()
+		})
+	})
+	t.Run("a known ID stays valid", func(t *testing.T) {
+		forHintScenes(t, true, func(s *hintScene) {
+			s.expectMove()
+			s.endpoint.id.Store(withoutRead)
+			s.replaceHinted("other")
+			s.expectStay()
+		})
+	})
+}
+
+func TestNoKindOfCallReachesAnotherCluster(t *testing.T) {
+	for name, call := range map[string]func(context.Context, *client.Client){
+		"wait":    func(ctx context.Context, c *client.Client) { _, _ = c.AcquireWait(ctx, "a", "me", timeout, nil) },
+		"release": func(ctx context.Context, c *client.Client) { _, _ = c.ReleaseToken(ctx, "a", 1) },
+		"list":    func(ctx context.Context, c *client.Client) { _, _ = c.List(ctx, sema.ListRequest{}) },
+		"backup":  func(ctx context.Context, c *client.Client) { _ = c.Save(ctx, sema.SaveRequest{}, io.Discard) },
+		"renewal": func(context.Context, *client.Client) { time.Sleep(timeout / 2) }, // virtual
+		"status": func(ctx context.Context, c *client.Client) {
+			_, _ = c.Backend().Status(ctx, transport.StatusRequest{NodeOnly: true})
+			_, _ = c.Status(ctx)
+		},
+		"watch": func(ctx context.Context, c *client.Client) {
+			for range c.Watch(ctx, "") {
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forHintScenes(t, false, func(s *hintScene) {
+				s.expectMove()
+				lock(s.T, s.client, "held", client.LockOptions{})
+				s.endpoint.kill()
+				for _, cluster := range []string{"home", "other"} {
+					s.replaceHinted(cluster)
+					if name == "renewal" && cluster == "home" {
+						continue // the new node would not have the lock
+					}
+					call(withTimeout(s, time.Second), s.client)
+					if arrived := s.hinted.Requests(); (len(arrived) > 0) != (cluster == "home") {
+						s.Errorf("the cluster %q got the requests %+v", cluster, arrived)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestConfiguredEndpointsAreNotChecked(t *testing.T) {
+	forHintScenes(t, false, func(s *hintScene) {
+		s.client = dial(s, s.endpoint.addr, s.hinted.addr)
+		s.expectMove()
+		if requests := s.endpoint.idRequests.Load() + s.hinted.idRequests.Load(); requests > 0 {
+			s.Errorf("got %d requests for the ID, want none", requests)
+		}
+	})
+}
+
+func anyToken() (string, error) { return "token", nil }
+
+func TestClientWithTokenStaysAtLocalProxy(t *testing.T) {
+	forHintScenes(t, false, func(s *hintScene) {
+		s.hinted = s.serve("home", "example.com:0", nil)
+		s.endpoint.follow(serve(s, nil).addr, s.hinted.addr)
+		s.client = dialWith(s, client.Config{Endpoints: []string{s.endpoint.addr}, TokenSource: anyToken, Logger: warningsTo(&s.log)})
+		s.expectStay()
+		s.expectOneWarning("unencrypted connection")
+	})
+}
+
+func TestClientWithTLSInDialOptionsFollowsHints(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		leader, roots, _ := serveTLS(t, "example.com:0")
+		follower := new(testNode)
+		follower.follow(leader, leader)
+		serverTLS := &tls.Config{Certificates: []tls.Certificate{certificate}}
+		endpoint, kill, err := start("127.0.0.1:0", transport.ServerConfig{Backend: follower, TLS: serverTLS})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(kill)
+		option := grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{RootCAs: roots}))
+		c := dialWith(t, client.Config{Endpoints: []string{endpoint}, TokenSource: anyToken, DialOptions: []grpc.DialOption{option}})
+		mustAcquire(t, c, "job")
+	})
+}
