@@ -19,7 +19,7 @@ def text(argument: str, value: object) -> str:
     """Return a string argument as a plain `str`."""
     if not isinstance(value, str):
         raise InvalidRequest(f"{argument} must be a str, not {type(value).__name__}")
-    return str.__str__(value)  # str() would return the name of an enum member
+    return str.__str__(value[:])  # the slice resolves a lazy proxy, and str() would return the name of an enum member
 
 
 def seconds(argument: str, value: Seconds) -> float:

@@ -25,7 +25,7 @@ from semanode._lock import Lock, Options
 from semanode._model import Change, ClusterStatus, Deadlock, Hold, Part, Semaphore
 from semanode._runtime import _process
 from semanode._runtime._results import Answer, Stream
-from semanode._secret import hide
+from semanode._secret import hide, hide_token
 from semanode._transport._cluster import Cluster
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -58,7 +58,7 @@ class Client:
         backend: Backend | None = None,
     ) -> None:
         """Check the settings without connecting. `backend` is reserved for `semanode.testing`."""
-        token = hide(token)
+        token = hide_token(token)
         token_file = hide(token_file)  # users sometimes pass the token itself
         self._target = backend or _settings.read(endpoints, ca, cert, key, token, token_file)
         self._sessions: dict[_process.Process, Session] = {}

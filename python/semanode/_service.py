@@ -28,7 +28,7 @@ from semanode._model import Cutoff, HeldPart, Hold, Part, Status, Terms, blocker
 from semanode._runtime import _clock, _io_thread, _process
 from semanode._runtime._results import Answer
 from semanode._runtime._timeouts import lease_duration
-from semanode._secret import hide
+from semanode._secret import hide, hide_token
 
 T = TypeVar("T")
 
@@ -138,7 +138,7 @@ class SemaphoreService:
             give_up_after_timeout: Make `isolate_work_async` raise `LockHeld` after waiting for its `timeout`.
                 By default `timeout` is only the TTL, and the wait has no limit.
         """
-        token = hide(token)
+        token = hide_token(token)
         token_file = hide(token_file)
         self.client = Client(endpoints, ca=ca, cert=cert, key=key, token=token, token_file=token_file, backend=backend)
         """The underlying client, for features that this class lacks."""

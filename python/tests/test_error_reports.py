@@ -19,7 +19,7 @@ from typing import Any
 
 import pytest
 from nodes import Nodes
-from scripted import ScriptedNode
+from scripted import ScriptedNode, error
 from support import PATIENCE, eventually, output_of
 
 import semanode
@@ -120,6 +120,7 @@ INVALID_SETTINGS = {
     "missing CA": {"ca": "missing.pem", "token": TOKEN},
     "malformed token": {"token": f"Bearer {TOKEN}"},
     "bytes": {"token": TOKEN.encode()},
+    "tuple": {"token": (TOKEN,)},
     "token as a path": {"token_file": TOKEN},
     "malformed file": {"token_file": "malformed"},
 }
@@ -188,6 +189,40 @@ def test_pickle_has_a_plain_token_for_older_releases() -> None:
 def test_token_may_be_an_enum_member() -> None:
     tokens = enum.Enum("Tokens", {"BILLING": TOKEN}, type=str)
     assert Client(token=tokens.BILLING)._target.token == TOKEN
+
+
+@pytest.fixture(params=["proxy", "promise"])
+def lazy(request: pytest.FixtureRequest) -> Callable[[str], Any]:
+    """Makes one of Django's lazy strings. Only the proxy claims to be an instance of `str`."""
+    functional = pytest.importorskip("django.utils.functional")
+    if request.param == "proxy":
+        return lambda text: functional.SimpleLazyObject(lambda: text)
+    return lambda text: functional.lazystr(text)
+
+
+@pytest.mark.parametrize("from_function", [False, True])
+async def test_lazy_token_is_sent(lazy: Callable[[str], Any], from_function: bool) -> None:
+    token = (lambda: lazy(TOKEN)) if from_function else lazy(TOKEN)
+    async with ScriptedNode(error(403, "DENIED")) as node, Client(node.address, token=token) as client:
+        with pytest.raises(semanode.Denied) as raised:
+            await client.get("a")
+    assert f"Bearer {TOKEN}\r\n" in node.requests[0]["head"]
+    assert_omits(TOKEN, raised.value)
+
+
+@pytest.mark.parametrize("constructor", [Client, SemaphoreService])
+def test_constructor_errors_omit_a_lazy_token(constructor: type, lazy: Callable[[str], Any]) -> None:
+    with pytest.raises(semanode.InvalidRequest) as raised:
+        constructor(token=lazy(f"{TOKEN}!"))
+    assert_omits(TOKEN, raised.value)
+
+
+@pytest.mark.parametrize("lazy", ["proxy"], indirect=True)
+def test_other_arguments_may_be_lazy_proxies(lazy: Callable[[str], Any], tmp_path: Path) -> None:
+    file = tmp_path / "token"
+    file.write_text(TOKEN)
+    lock = Client(token_file=lazy(str(file))).lock(lazy("a"), owner=lazy("me"))
+    assert (type(lock.name), lock.name) == (str, "a")
 
 
 @pytest.mark.skipif(not find_spec("sentry_sdk"), reason="needs sentry-sdk")
