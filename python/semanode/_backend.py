@@ -108,6 +108,8 @@ class DirectTry:
     since: float = 0.0
     """A time of `_clock.now` before the attempt was sent."""
     outcome: Outcome | None = None
+    not_held: bool = False
+    """The node has reported that the attempt is finished, or that the lock to release has ended."""
 
 
 @dataclass(slots=True)

@@ -142,7 +142,7 @@ async def test_connection_is_reused_until_the_peer_closes_it(general: list[str])
 async def test_failed_acquire_is_repeated_with_the_same_key(failure: bytes, general: list[str]) -> None:
     async with scripted(failure, granted(), RELEASED) as (node, client):
         assert await asyncio.to_thread(cycle, client) == 7
-        key = node.requests[0]["client"], "1"
+        key = node.requests[0]["client"], node.requests[0]["attempt"]
         assert node.sent("client", "attempt", "retry")[:2] == [("acquire", *key, None), ("acquire", *key, True)]
         assert general == ["acquire", "release"]
 
@@ -158,7 +158,8 @@ async def test_silent_node_is_left_to_the_io_thread(monkeypatch: pytest.MonkeyPa
 
         monkeypatch.setattr(_direct.BlockingConnection, "_receive", expire)
         assert await asyncio.to_thread(cycle, client) == 2
-        assert node.sent("attempt", "retry")[2:4] == [("acquire", "2", None), ("acquire", "2", True)]
+        number = node.requests[2]["attempt"]
+        assert node.sent("attempt", "retry")[2:4] == [("acquire", number, None), ("acquire", number, True)]
         assert direct_of(client)._route is None, "the other connections are closed too"
 
 
@@ -255,15 +256,27 @@ async def test_refusal_is_final_without_a_wait(general: list[str]) -> None:
 async def test_refused_acquire_joins_the_queue(general: list[str]) -> None:
     async with scripted(REFUSED, granted(), RELEASED) as (node, client):
         assert await asyncio.to_thread(cycle, client) == 7
-        assert node.sent("attempt", "lowestOpen")[:2] == [("acquire", "1", 1), ("acquire", "2", 2)]
+        tried, waited = node.requests[:2]
+        assert tried["lowestOpen"] == int(tried["attempt"]) < waited["lowestOpen"] == int(waited["attempt"])
         assert ["wait" in request for request in node.requests[:2]] == [False, True]
+
+
+@pytest.mark.parametrize("wait", [0, None])
+async def test_finished_attempt_counts_and_is_not_sent_again(wait: float | None, general: list[str]) -> None:
+    finished = http(*error(410, "ATTEMPT_FINISHED"))
+    async with scripted(finished, finished, granted(), RELEASED) as (node, client):
+        assert await asyncio.to_thread(cycle, client, wait=wait) == 7
+        first, second, third = node.requests[:3]
+        assert int(first["attempt"]) < second["lowestOpen"]
+        assert first["client"] == second["client"] != third["client"]
+        assert general == ["acquire", "acquire", "release"]
 
 
 async def test_rejection_is_reported_as_having_no_effect() -> None:
     async with scripted(*[http(*error(403, "DENIED"))] * 2) as (node, client):
         with pytest.raises(semanode.Denied):
             await asyncio.to_thread(cycle, client)
-        assert node.sent("attempt", "retry") == [("acquire", "1", None)] * 2
+        assert node.sent("attempt", "retry") == [("acquire", node.requests[0]["attempt"], None)] * 2
 
 
 async def test_rejected_retry_undoes_the_first_try() -> None:
@@ -271,7 +284,7 @@ async def test_rejected_retry_undoes_the_first_try() -> None:
         with pytest.raises(semanode.Denied):
             await asyncio.to_thread(cycle, client)
         await eventually(lambda: not _io_thread.loop().cleanups, "the undo has finished")
-        assert node.sent("attempt")[2:] == [("release", "1")]
+        assert node.sent("attempt")[2:] == [("release", node.requests[0]["attempt"])]
 
 
 async def test_old_grant_is_renewed_before_it_is_used(monkeypatch: pytest.MonkeyPatch) -> None:

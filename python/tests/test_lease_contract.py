@@ -286,11 +286,12 @@ async def test_slow_cluster_serves_a_waiter_that_settles_at_one_node(size: int, 
 
 @pytest.mark.parametrize("first", [refusal(20), rejection(20)], ids=["confirmed", "rejected by an older node"])
 @in_virtual_time
-async def test_waiter_leaves_a_full_node_at_once(first: Reply) -> None:
+async def test_waiter_leaves_a_full_node_at_once(first: Reply, monkeypatch: pytest.MonkeyPatch) -> None:
     """A renewal or a queued waiter continues at the next node if one is full.
 
     Motivation: a full node would cost a lock or a queue position.
     """
+    monkeypatch.setattr("semanode._attempts.MAX_SKIP", 1)  # so that the first attempt has the number 1
     replies, requests = itertools.chain([first], itertools.repeat(rejection(0))), []
 
     def grant(_: str, fields: dict[str, Any]) -> Reply:

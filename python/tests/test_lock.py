@@ -393,7 +393,7 @@ async def test_lost_response_does_not_leak_the_lock(network: Network, client: se
     async with client.lock("a", wait=PATIENCE) as lock:
         assert lock.token == 1, "the retry must return the original grant"
         first, second = network.attempts
-        assert (first.number, first.retry, second.number, second.retry) == (1, False, 1, True)
+        assert (first.retry, second.number, second.retry) == (False, first.number, True)
 
     network.after = once(semanode.OutcomeUnknown("the response was lost"))
     with pytest.raises(semanode.OutcomeUnknown):

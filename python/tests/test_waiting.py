@@ -301,11 +301,8 @@ async def test_waiter_keeps_its_position_at_a_full_node() -> None:
     """
     responses = REFUSED, error(429, "LIMIT"), GRANTED, (200, {"released": True})
     async with ScriptedNode(*responses) as node, semanode.Client(node.address) as client, client.lock("a"):
-        assert [(sent["attempt"], sent.get("retry")) for sent in node.requests] == [
-            ("1", None),
-            ("1", None),
-            ("1", True),
-        ]
+        assert [sent.get("retry") for sent in node.requests] == [None, None, True]
+        assert len({sent["attempt"] for sent in node.requests}) == 1
 
 
 async def test_new_waiter_at_a_full_node_is_rejected_and_undone() -> None:

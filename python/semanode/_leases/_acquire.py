@@ -34,6 +34,11 @@ from semanode._runtime._promise import Promise
 
 MAX_EXPIRED_GRANTS = 3
 """An acquire fails if this many of its grants expire before the client can renew them."""
+NEW_IDS_AFTER = 2
+"""This many finished attempts of one acquire suggest that a restored copy of the process uses the same client IDs.
+
+A lost response can also cause one, and a new ID counts toward the `clients` quota.
+"""
 
 Result = Grant | Outcome
 """A grant, or the response that refused one."""
@@ -64,6 +69,7 @@ class Acquire:
         """Set if the request waits under other locks."""
         self._tried = tried
         self._expired_grants = 0
+        self._finished_attempts = 1 if tried and tried.not_held else 0
 
     async def run(self) -> Grant:
         """Return the grant, or raise `LockHeld` at the deadline."""
@@ -85,6 +91,15 @@ class Acquire:
         if isinstance(result, Outcome):
             raise self._lock_held(result)
         return result
+
+    async def try_once(self) -> Result:
+        """Make one attempt without waiting, not counting those that a restored copy may have finished."""
+        while True:
+            finished_before = self._finished_attempts
+            result = await self.attempt()
+            was_finished = self._finished_attempts > finished_before
+            if not was_finished or self._finished_attempts > NEW_IDS_AFTER:
+                return result
 
     def _lock_held(self, refusal: Outcome) -> LockHeld:
         name = self.request.name
@@ -253,9 +268,19 @@ class Acquire:
         return result
 
     async def _send(self, attempt: Attempt, wait: ClusterWait | None) -> Outcome:
-        if wait:
-            return await wait.run(attempt)
-        return await self.session.backend.acquire(self.request, attempt, 0, self.deadline.within())
+        try:
+            if wait:
+                return await wait.run(attempt)
+            return await self.session.backend.acquire(self.request, attempt, 0, self.deadline.within())
+        except NotHeld as error:
+            if not isinstance(error, RenewalRejected):
+                self._count_finished(attempt)
+            raise
+
+    def _count_finished(self, attempt: Attempt) -> None:
+        self._finished_attempts += 1
+        if self._finished_attempts == NEW_IDS_AFTER:
+            self.session.attempts.replace_ids(attempt)
 
     async def _accept(self, attempt: Attempt, since: float, outcome: Outcome) -> Result:
         """Convert the response to an attempt into its result."""
@@ -291,12 +316,12 @@ class Acquire:
             raise Unavailable(text, name=self.request.name) from None
 
     async def _end_lost_attempt(self, attempt: Attempt, error: NotHeld) -> Outcome:
-        """End an attempt whose grant has expired, or raise `LockRevoked` if the cluster refuses to renew it."""
+        """End a finished or expired attempt, or raise `LockRevoked` if the cluster refuses to renew its grant."""
         if isinstance(error, RenewalRejected):  # the lock is still held, and another attempt could end in the same way
             await self.session.undo(self.request, attempt)
             raise LockRevoked(error.args[0], reason=error.reason, name=error.name, nodes=error.nodes) from None
         self.may_have_claim = False
-        self.session.attempts.end(attempt)
+        self.session.attempts.end(attempt)  # an undo could release the lock of a restored copy
         return Outcome(Status.RELEASED_IN_THE_MEAN_TIME)
 
     async def _end_failed_attempt(self, attempt: Attempt, error: BaseException) -> None:

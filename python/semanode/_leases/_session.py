@@ -55,7 +55,7 @@ class Session:
 
     async def try_once(self, request: Request, deadline: Deadline) -> Grant | Outcome:
         """Make one attempt without waiting. The outcome of a refusal may have any status but ACQUIRED."""
-        return await Acquire(self, request, deadline).attempt()
+        return await Acquire(self, request, deadline).try_once()
 
     def try_directly(self, request: Request, tried: DirectTry) -> Grant | None:
         """Try once on the caller's thread, and return a fresh grant that has no cutoff.
@@ -70,6 +70,9 @@ class Session:
         tried.since = _clock.now()
         tried.attempt = attempt = self.attempts.begin()
         tried.outcome = outcome = self.fast_path.try_acquire(request, attempt, tried)
+        if tried.not_held:  # the attempt is finished, so it must be neither repeated nor undone
+            self.attempts.end(attempt)
+            tried.attempt = None
         if not outcome:
             return None
         if outcome.status is Status.OWNED_BY_SOMEONE_ELSE:
@@ -89,6 +92,8 @@ class Session:
 
     def undo(self, request: Request, attempt: Attempt) -> Promise[bool]:
         """Remove an attempt's queue position or lock, retrying for about as long as that lock could last."""
+        # An undo needs no open attempt. One that outlived its acquire would keep restored copies from skipping numbers.
+        self.attempts.end(attempt)
         return _io_thread.clean_up(lambda: self._undo(request, attempt), _timeouts.UNDO_PATIENCE)
 
     async def _undo(self, request: Request, attempt: Attempt) -> None:
@@ -98,5 +103,3 @@ class Session:
             await self.backend.undo(request.name, attempt, within)
         except Exception as error:
             _log.log(logging.WARNING, "could not undo an acquire of %r, which will expire: %s", request.name, error)
-        finally:
-            self.attempts.end(attempt)

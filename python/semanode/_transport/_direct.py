@@ -16,7 +16,7 @@ from typing import Any, TypeVar
 
 from semanode import _credentials
 from semanode._backend import DirectTry
-from semanode._errors import SemaError
+from semanode._errors import NotHeld, RenewalRejected, SemaError
 from semanode._runtime import _clock, _green, _io_thread, _native, _process
 from semanode._runtime._limits import Limits
 from semanode._runtime._timeouts import DIRECT_PAUSE, DIRECT_TRY_TIME, ROUTE_LIFETIME, UNSUPPORTED_PAUSE
@@ -111,6 +111,7 @@ class Direct:
             rejected_by_node = not _from_signal_handler(error)
             if rejected_by_node:
                 tried.maybe_applied = False
+                tried.not_held = isinstance(error, NotHeld) and not isinstance(error, RenewalRejected)
             raise
 
         node.first_contact.pending = False
