@@ -61,6 +61,13 @@ var maintenanceScenario = []cliCall{
 	{"status --fault-tolerant", 1},
 }
 
+// urlScenario continues maintenanceScenario with a URL as the endpoint, and the flag that was released together with URLs.
+// ADDR stands for the node's address.
+var urlScenario = []cliCall{
+	{"get rig/a --endpoints http://ADDR", 0},
+	{"deadlocks --wide", 0},
+}
+
 // TestCLIOutput runs the same commands with a released binary and the current one, each against its own node. The
 // current one must return the same exit codes and JSON values. It may add fields.
 func TestCLIOutput(t *testing.T) {
@@ -72,6 +79,9 @@ func TestCLIOutput(t *testing.T) {
 		}
 		if r.java {
 			scenario = slices.Concat(scenario, maintenanceScenario)
+		}
+		if r.urls {
+			scenario = slices.Concat(scenario, urlScenario)
 		}
 		want := runCLIScenario(t, r, scenario)
 		got := runCLIScenario(t, current, scenario)
@@ -88,10 +98,12 @@ func runCLIScenario(t *testing.T, r release, scenario []cliCall) []any {
 	addr := startOpenNode(t, r)
 	backup := filepath.Join(t.TempDir(), "backup")
 	startGateway(t, r, addr).expect("SET forever value NX", "+OK")
+	placeholders := strings.NewReplacer("FILE", backup, "ADDR", addr)
 	outputs := make([]any, len(scenario))
 	for i, c := range scenario {
-		args := append(strings.Fields(strings.ReplaceAll(c.line, "FILE", backup)), "-o", "json")
-		if !strings.HasPrefix(c.line, "snapshot inspect") {
+		args := append(strings.Fields(placeholders.Replace(c.line)), "-o", "json")
+		needsEndpoint := !strings.HasPrefix(c.line, "snapshot inspect") && !slices.Contains(args, "--endpoints")
+		if needsEndpoint {
 			args = append(args, "--endpoints", addr)
 		}
 		code, out := run(t, r.program(t), args...)

@@ -154,8 +154,17 @@ var ttlHTTPScenario = []httpCall{
 	{"operator", `POST /v1/acquire {"name":"ttl/conflict","ttl":"10m","timeout":"5m"}`, 400},
 }
 
+// booleanHTTPScenario continues ttlHTTPScenario with 1 and 0 as Boolean query parameters.
+var booleanHTTPScenario = []httpCall{
+	{"operator", `GET /v1/get?name=none&stale=1`, 200},
+	{"operator", `GET /v1/get?name=ttl/only&stale=0`, 200},
+}
+
 // scenario returns the requests that the release supports.
 func (r release) scenario() []httpCall {
+	if r.urls {
+		return slices.Concat(httpScenario, multiHTTPScenario, poolHTTPScenario, batchHTTPScenario, ttlHTTPScenario, booleanHTTPScenario)
+	}
 	if r.java {
 		return slices.Concat(httpScenario, multiHTTPScenario, poolHTTPScenario, batchHTTPScenario, ttlHTTPScenario)
 	}
