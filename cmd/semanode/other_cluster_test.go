@@ -4,6 +4,7 @@ package main
 
 import (
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/semanode/sema/internal/testutil"
@@ -19,7 +20,8 @@ func TestLockWarnsOfLeaderAddressInAnotherCluster(t *testing.T) {
 	holder := start(t, "lock", "job", "--endpoints", follower, "--", "sleep", "600")
 	warning := "semanode: not using the leader's advertised address " + advertised + ": it belongs to another cluster\n"
 	holder.waitForStderr(warning)
-	if stderr := holder.stop().stderr; strings.Count(stderr, warning) != 1 {
+	holder.signal(syscall.SIGTERM)
+	if stderr := holder.result().stderr; strings.Count(stderr, warning) != 1 {
 		t.Errorf("stderr = %q, want one warning", stderr)
 	}
 	if requests := other.Requests(); len(requests) > 0 {
