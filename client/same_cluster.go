@@ -91,6 +91,9 @@ func (c *clusterCheck) passed() bool {
 // paused reports whether the connection has recently failed its check. nodes.mu must be held.
 func (c *clusterCheck) paused() bool { return c != nil && time.Now().Before(c.pausedUntil) }
 
+// isRunning reports whether a check is in progress. nodes.mu must be held.
+func (c *clusterCheck) isRunning() bool { return c != nil && c.running != nil }
+
 // compare returns an error unless the connection has reported the home cluster's ID. nodes.mu must be held.
 func (c *clusterCheck) compare() error {
 	switch home := c.nodes.home.id; {
@@ -160,21 +163,25 @@ func (c *clusterCheck) outdated() bool {
 
 // run requests the missing IDs. The endpoint comes last, so that it gets no request if the hinted address is unreachable.
 func (c *clusterCheck) run() {
+	var refreshed bool
 	err := c.identifyNode()
 	if err == nil {
-		err = c.nodes.identifyHome()
+		refreshed, err = c.nodes.identifyHome()
 	}
-	if err = c.finish(err); err != nil && c.nodes.isFirstFailure(err) {
+	if err = c.finish(refreshed, err); err != nil && c.nodes.isFirstFailure(err) {
 		c.nodes.log.Warn(unusedHint, "address", c.node.addr, "error", hintError{err, c.node.addr})
 	}
 }
 
 // finish records and returns the result of a check whose requests have ended with err.
-func (c *clusterCheck) finish(err error) error {
+func (c *clusterCheck) finish(homeRefreshed bool, err error) error {
 	c.nodes.mu.Lock()
 	defer c.nodes.mu.Unlock()
 	if err == nil {
 		err = c.compare()
+	}
+	if err == errOtherCluster && !homeRefreshed { // the home cluster may have been restored, which the next hint will show
+		err = errReconnected
 	}
 	c.err = err
 	if err == nil {
@@ -238,14 +245,17 @@ func (c *clusterCheck) identifyNode() error {
 }
 
 // identifyHome requests the cluster ID from the endpoint that gave the latest hint, unless it has confirmed the ID since.
-func (ns *nodes) identifyHome() error {
+func (ns *nodes) identifyHome() (refreshed bool, err error) {
 	ns.mu.Lock()
 	source := ns.home.source
 	ns.mu.Unlock()
 	if source == nil {
-		return nil
+		return false, nil
 	}
 	id, err := source.clusterID(context.Background())
+	if status.Code(err) == codes.Unavailable { // only the connection may have failed
+		id, err = source.clusterID(context.Background())
+	}
 	unavailable := id == withheldID || isUnreachable(err)
 
 	ns.mu.Lock()
@@ -253,12 +263,12 @@ func (ns *nodes) identifyHome() error {
 	switch {
 	case unavailable && ns.home.id != "": // the last ID stays valid
 	case err != nil:
-		return fmt.Errorf("cannot get the cluster ID of %s: %w", source.addr, err)
+		return false, fmt.Errorf("cannot get the cluster ID of %s: %w", source.addr, err)
 	default:
 		ns.home.id = id
 	}
 	ns.home.source = nil
-	return nil
+	return true, nil
 }
 
 // clusterID returns the ID of the cluster of n, which is never empty, or withheldID.

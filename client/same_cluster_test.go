@@ -11,12 +11,15 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/transport/semav1"
 )
 
 // withoutRead, as the cluster ID of an older clusterNode, makes it deny the request for its status.
@@ -61,6 +64,7 @@ type hintScene struct {
 	client           *client.Client
 	log              testutil.Buffer
 	endpoint, hinted *clusterNode
+	failIDRequest    atomic.Bool
 }
 
 // forHintScenes runs a test for each way in which a client can receive and follow a hint.
@@ -76,7 +80,8 @@ func forHintScenes(t *testing.T, older bool, test func(*hintScene)) {
 				s.endpoint = s.serve("home", "127.0.0.1:0", peers)
 				s.hinted = s.serve("home", "127.0.0.1:0", nil)
 				s.endpoint.follow(serve(t, nil).addr, s.hinted.addr)
-				s.client = dialWith(t, client.Config{Endpoints: []string{s.endpoint.addr}, Unary: unary, Logger: warningsTo(&s.log)})
+				s.client = dialWith(t, client.Config{Endpoints: []string{s.endpoint.addr}, Unary: unary, Logger: warningsTo(&s.log),
+					DialOptions: []grpc.DialOption{grpc.WithUnaryInterceptor(s.intercept)}})
 				test(s)
 			}))
 		}
@@ -103,6 +108,26 @@ func (s *hintScene) replaceHinted(cluster string) {
 	s.hinted.kill()
 	s.hinted = s.serve(cluster, s.hinted.addr, nil)
 	time.Sleep(time.Second) // virtual
+}
+
+// restoreElsewhere gives the endpoint a new cluster ID, and makes the client return to it. Its stream to the old leader stays open.
+func (s *hintScene) restoreElsewhere() {
+	s.endpoint.id.Store("new")
+	s.hinted.follow("", "")
+	_, _ = s.client.Get(withTimeout(s, time.Second), "any")
+	s.hinted.failNext()
+}
+
+// intercept delays each request for an ID, and fails one if failIDRequest is set.
+func (s *hintScene) intercept(ctx context.Context, method string, req, resp any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
+	opts ...grpc.CallOption) error {
+	if method == semav1.Sema_Status_FullMethodName {
+		time.Sleep(time.Millisecond) // virtual
+		if s.failIDRequest.Swap(false) {
+			return status.Error(codes.Unavailable, "connection reset")
+		}
+	}
+	return invoke(ctx, method, req, resp, conn, opts...)
 }
 
 // work acquires locks for longer than the longest pause between two checks. It returns the number of requests that have
@@ -192,14 +217,39 @@ func TestHintsStayInTheCluster(t *testing.T) {
 			s.endpoint.id.Store("new")
 			s.replaceHinted("new")
 			s.expectMove()
+			if log := s.log.String(); log != "" {
+				s.Errorf("got a false warning: %s", log)
+			}
 		},
 		"restored elsewhere": func(s *hintScene) {
 			s.expectMove()
-			s.endpoint.id.Store("new")
-			s.hinted.follow("", "") // the client returns to its endpoint, and its stream stays open
-			_, _ = s.client.Get(withTimeout(s, time.Second), "any")
-			s.hinted.failNext()
+			s.restoreElsewhere()
 			s.expectStay()
+		},
+		"restored elsewhere, and one request for the ID fails": func(s *hintScene) {
+			s.expectMove()
+			s.failIDRequest.Store(true)
+			s.restoreElsewhere()
+			s.expectStay()
+		},
+		"stale reads during the check": func(s *hintScene) {
+			leader := sema.Leader{ID: "leader", RaftAddr: serve(s, nil).addr, GRPCAddr: s.hinted.addr}
+			s.endpoint.Intercept(func(_ context.Context, req any, apply func() error) error {
+				if _, isList := req.(sema.ListRequest); isList {
+					return apply()
+				}
+				return &sema.NotLeaderError{Leader: leader}
+			})
+			for i := range 3 {
+				mustAcquire(s.T, s.client, fmt.Sprint(i))
+				if _, err := s.client.List(s.Context(), sema.ListRequest{Stale: true}); err != nil {
+					s.Fatal(err)
+				}
+				time.Sleep(time.Second) // virtual
+			}
+			if len(s.hinted.acquires()) == 0 {
+				s.Error("the client has not moved to the leader")
+			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
