@@ -1,4 +1,5 @@
 // Restored copies of one client contend at a real node, and lose responses.
+import "./slow-clock.js";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { startNode } from "semanode/testing";
@@ -16,6 +17,9 @@ function sessionAt(t, { endpoints }) {
   const [host, port] = endpoints[0].split(":");
   const session = new Session({ endpoints: [{ host, port: Number(port), tls: false, path: "" }] });
   t.after(() => session.disconnect());
+  // An undo in the background would outlast the node, and keep the process alive.
+  const undo = session.undo.bind(session);
+  session.undo = (name, key, lifetime) => undo(name, key, lifetime, timeout);
   return session;
 }
 
