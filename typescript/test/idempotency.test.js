@@ -66,6 +66,14 @@ virtual("a finished attempt is not undone", async () => {
   }
 });
 
+virtual("an undo that continues in the background leaves no attempt open", async () => {
+  const node = await fakeNode(disconnect);
+  const session = sessionOf(node);
+  await assert.rejects(startAcquire(session, { wait: 0 }), { name: "OutcomeUnknownError" });
+  const later = session.attempts.begin();
+  assert.equal(later.lowestOpen, Number(later.attempt));
+});
+
 virtual("a grant that is past its cutoff is undone", async () => {
   const cutOff = () => [0, 410, { error: { code: "ATTEMPT_FINISHED", message: "", reason: "revoked" } }];
   const node = await scriptedNode([cutOff]);

@@ -77,14 +77,14 @@ export class Session extends Cluster {
 
   /** Removes the queue position or lock of an attempt, retrying for about as long as that lock could last. */
   undo(name: string, key: AttemptKey, lifetime: number, patience = UNDO_PATIENCE): Promise<void> {
+    // An undo needs no open attempt. One that outlived its acquire would keep restored copies from skipping numbers.
+    this.attempts.end(key);
     const within = Math.min(lifetime + CALL_TIME, MAX_UNDO_TIME);
     const call = releaseCall({ name, ...key }, this.lanes.undos, within);
-    const undone = this.send(call)
-      .catch((error) => {
-        if (error instanceof NotHeldError) return; // the attempt had not acquired the lock
-        warn("undo", `could not undo an acquire of ${JSON.stringify(name)}, which will expire: ${messageOf(error)}`);
-      })
-      .finally(() => this.attempts.end(key));
+    const undone = this.send(call).catch((error) => {
+      if (error instanceof NotHeldError) return; // the attempt had not acquired the lock
+      warn("undo", `could not undo an acquire of ${JSON.stringify(name)}, which will expire: ${messageOf(error)}`);
+    });
     void linger(undone);
     return awaitAtMost(patience, undone);
   }
