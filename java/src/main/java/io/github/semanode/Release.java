@@ -48,9 +48,10 @@ final class Release extends Request {
     }
 
     static void undo(Session session, LockOptions options, Attempts.Key key, Consumer<Outcome> listener) {
+        // An undo needs no open key. One that outlived its acquire would keep restored copies from skipping numbers.
+        key.close();
         if (key.mayBeCopied()) {
             session.cluster().checkForPause(); // the leader removes the waiters of a closed connection
-            key.close();
             listener.accept(Outcome.DONE);
             return;
         }
@@ -117,7 +118,6 @@ final class Release extends Request {
     private void finish(Outcome outcome) {
         abandon();
         limit.cancel();
-        key.close();
         report(outcome);
         session.remove(this);
     }

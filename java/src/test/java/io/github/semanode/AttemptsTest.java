@@ -4,6 +4,7 @@ import static io.github.semanode.internal.proto.Call.RequestCase.ACQUIRE;
 import static io.github.semanode.internal.proto.Call.RequestCase.RELEASE;
 import static io.github.semanode.internal.proto.Call.RequestCase.WAIT;
 import static io.github.semanode.internal.proto.ErrorCode.ATTEMPT_FINISHED;
+import static io.github.semanode.internal.proto.ErrorCode.LIMIT;
 import static io.github.semanode.internal.proto.ErrorCode.OUTCOME_UNKNOWN;
 import static org.assertj.core.api.Assertions.assertThat;
 
@@ -72,6 +73,21 @@ class AttemptsTest extends VirtualTimeFixture {
         assertThat(arrived(RELEASE)).isEmpty();
         assertThat(successor.attempt().getLowestOpen())
                 .isGreaterThan(finished.attempt().getSeq());
+    }
+
+    @Test
+    void undoThatContinuesInTheBackgroundLeavesNoKeyOpen() {
+        Background<Hold> acquire = tryAcquire(lock);
+        FakeCall lost = next(ACQUIRE);
+        lost.fail(OUTCOME_UNKNOWN);
+        jumpTo(BACKOFF);
+        next(ACQUIRE).fail(LIMIT);
+        assertThat(acquire.failure()).isInstanceOf(LimitReachedException.class);
+        assertThat(next(RELEASE).key()).isEqualTo(lost.key());
+
+        tryAcquire(lock);
+        Attempt later = next(ACQUIRE).attempt();
+        assertThat(later.getLowestOpen()).isEqualTo(later.getSeq());
     }
 
     @Test
