@@ -14,6 +14,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
@@ -158,6 +159,7 @@ func (path acquirePath) untilAcquired(ctx context.Context, c *client.Client, wor
 }
 
 func TestRestoredCopiesContend(t *testing.T) {
+	testutil.Slow(t)
 	const copies, rounds = 20, 3
 	for name, path := range acquirePaths {
 		t.Run(name, virtual(func(t *testing.T) {
