@@ -42,7 +42,8 @@ func (s *scene) newClient() *client { return s.newClientIn(s.driver) }
 func (s *scene) newClientIn(d *driver.Driver) *client {
 	c := s.open(d, s.cluster.Endpoints())
 	// With several nodes, a warm client could move to the leader, and a fault at its first endpoint would miss it.
-	if s.config.RequireHTTP2 && len(s.cluster.Nodes()) == 1 {
+	cannotMove := len(s.cluster.Nodes()) == 1 || s.cluster.HTTPBalancer() != nil
+	if s.config.RequireHTTP2 && cannotMove {
 		c.warmUp()
 	}
 	return c

@@ -30,6 +30,9 @@ var (
 	balanced = nodes.Config{Balancers: 1}
 	proxied  = nodes.Config{HTTPProxies: true}
 	guarded  = nodes.Config{AccessTokens: []string{tokenRejectedByOne, tokenRejectedByAll}}
+
+	httpBalanced = nodes.Config{HTTPBalancer: true}
+	rateLimited  = nodes.Config{HTTPBalancer: true, AccessTokens: []string{limitedToken}, RequestRate: limitedRate}
 )
 
 func guardedBehind(balancers int) nodes.Config {
@@ -63,6 +66,9 @@ var scenarios = []scenario{
 	{name: "ForeignRenewalInBatch", run: foreignRenewal(locksForBatches), cluster: proxied, requires: features{protocol.FeatureBatch}},
 	{name: "ShortFaultOfManyRenewals", run: shortFaultOfManyRenewals},
 	{name: "BalancedFollowerPaused", run: balancedFollowerPaused, target: nodes.Follower, cluster: balanced},
+	{name: "HTTPBalancerFollowerPaused", run: httpBalancerFollowerPaused, target: nodes.Follower, cluster: httpBalanced},
+	{name: "HTTPBalancerSlowNode", run: httpBalancerSlowNode, cluster: httpBalanced},
+	{name: "HTTPBalancerRateLimit", run: httpBalancerRateLimit, cluster: rateLimited, requires: features{protocol.FeatureAccessToken}},
 	{name: "FollowerCannotForward", run: followerCannotForward, target: nodes.Follower},
 	{name: "RecreatedCluster", run: recreatedCluster},
 	{name: "LeaderAddressOfAnotherCluster", run: leaderAddressOfAnotherCluster},

@@ -1,5 +1,5 @@
 // Package httpproxy is a reverse proxy that understands the HTTP API and gRPC. It injects the faults of such a proxy:
-// it buffers responses, or returns the result of another request.
+// it buffers responses, or returns the result of another request. It can also balance requests among nodes.
 package httpproxy
 
 import (
@@ -14,7 +14,8 @@ import (
 	"sync/atomic"
 )
 
-// Proxy forwards each request to one node, with the HTTP version of that request. Its methods are safe for concurrent use.
+// Proxy forwards each request to one node, with the HTTP version of that request. Like Caddy and Traefik, it
+// completes handshakes itself and adds a Date header to each response. Its methods are safe for concurrent use.
 type Proxy struct {
 	addr         string
 	server       http.Server
@@ -27,6 +28,11 @@ type Proxy struct {
 
 // Listen starts a proxy from addr to target. The caller must call Close, unless there is an error.
 func Listen(addr, target string) (*Proxy, error) {
+	return listen(addr, func() string { return target })
+}
+
+// listen starts a proxy that calls selectTarget for each request.
+func listen(addr string, selectTarget func() string) (*Proxy, error) {
 	listener, err := net.Listen("tcp", addr)
 	if err != nil {
 		return nil, err
@@ -41,7 +47,7 @@ func Listen(addr, target string) (*Proxy, error) {
 	p.server.Handler = &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.URL.Scheme = "http"
-			r.Out.URL.Host = target
+			r.Out.URL.Host = selectTarget()
 		},
 		Transport:      roundTripper(p.roundTrip),
 		ModifyResponse: p.modify,

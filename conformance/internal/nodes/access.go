@@ -16,6 +16,9 @@ import (
 	"github.com/semanode/sema/internal/text/secret"
 )
 
+// requestBurst lets a scenario start its clients before [Config.RequestRate] has an effect.
+const requestBurst = 200
+
 // NewAccessToken returns a random token for [Config.AccessTokens].
 func NewAccessToken() string {
 	var random [secret.TokenRandom]byte
@@ -40,19 +43,47 @@ func (n *Node) RejectTokens(ctx context.Context, tokens ...string) error {
 	})
 }
 
-// writeAccessFile gives the suite and the clients one identity with all permissions on locks. It replaces the file
-// atomically, because the node reloads it.
-func (n *Node) writeAccessFile() error {
-	const format = `identities: [{name: conformance, tokens: [%s]}]
-rules: [{who: [conformance], names: [""], rights: [read, acquire, force]}]
-`
-	var digests []string
-	for _, token := range append([]string{n.suiteToken}, n.clientTokens...) {
-		digests = append(digests, fmt.Sprintf(`"sha256:%x"`, sha256.Sum256([]byte(token))))
+// ExhaustRate sends requests with an access token until the node rejects one because of [Config.RequestRate]. It returns
+// how many the node has accepted.
+func (n *Node) ExhaustRate(ctx context.Context, token string) (accepted int, err error) {
+	for accepted = range 2 * requestBurst {
+		err = n.callAt(ctx, n.clientAddr, token, "get?stale&name=ready", nil, nil)
+		if statusCode(err) == http.StatusTooManyRequests {
+			return accepted, nil
+		}
+		if err != nil {
+			return 0, err
+		}
 	}
+	return 0, fmt.Errorf("%s does not limit the request rate", n.ID)
+}
+
+// writeAccessFile replaces the file atomically, because the node reloads it.
+func (n *Node) writeAccessFile() error {
+	const format = `identities: [%s]
+rules: [{who: ["*"], names: [""], rights: [read, acquire, force]}]
+`
 	next := n.accessPath + ".new"
-	if err := os.WriteFile(next, fmt.Appendf(nil, format, strings.Join(digests, ", ")), 0o600); err != nil {
+	if err := os.WriteFile(next, fmt.Appendf(nil, format, n.identities()), 0o600); err != nil {
 		return err
 	}
 	return os.Rename(next, n.accessPath)
+}
+
+// identities returns the entries of the access file. The suite shares the clients' identity, unless that has a limit.
+func (n *Node) identities() string {
+	if n.requestRate == 0 {
+		tokens := append([]string{n.suiteToken}, n.clientTokens...)
+		return fmt.Sprintf("{name: conformance, tokens: [%s]}", digests(tokens...))
+	}
+	const format = "{name: suite, tokens: [%s]}, {name: clients, tokens: [%s], limits: {requests-per-second: %d, burst: %d}}"
+	return fmt.Sprintf(format, digests(n.suiteToken), digests(n.clientTokens...), n.requestRate, requestBurst)
+}
+
+func digests(tokens ...string) string {
+	var quoted []string
+	for _, token := range tokens {
+		quoted = append(quoted, fmt.Sprintf(`"sha256:%x"`, sha256.Sum256([]byte(token))))
+	}
+	return strings.Join(quoted, ", ")
 }

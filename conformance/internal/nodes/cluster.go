@@ -40,6 +40,8 @@ type Config struct {
 	// Balancers is the number of load balancers in front of the nodes. If there are any, they are the only endpoints, and
 	// every node advertises the address of the first, so that a leader hint cannot lead around them.
 	Balancers int
+	// HTTPBalancer is like one of Balancers, but it balances requests instead of connections, and checks health.
+	HTTPBalancer bool
 	// Advertise, if not empty, is the address that every node advertises instead of its proxy's.
 	Advertise string
 	// HTTPProxies puts a reverse proxy between each node and its proxy for the client under test.
@@ -48,6 +50,8 @@ type Config struct {
 	Metrics bool
 	// AccessTokens, if not empty, turns on access control. Each node accepts these tokens, and one for the suite.
 	AccessTokens []string
+	// RequestRate, if not zero, gives AccessTokens a separate identity, which may send this many requests per second.
+	RequestRate int
 	// ClockTokens starts the nodes with --clock-tokens.
 	ClockTokens bool
 	// Backup is the path of a backup from which to restore the nodes. If it is empty, they start without data.
@@ -56,9 +60,10 @@ type Config struct {
 
 // Cluster is a running cluster.
 type Cluster struct {
-	nodes     []*Node // the target is first, the observer last
-	balancers []*Balancer
-	fillers   sync.WaitGroup
+	nodes        []*Node // the target is first, the observer last
+	balancers    []*Balancer
+	httpBalancer *HTTPBalancer
+	fillers      sync.WaitGroup
 }
 
 // Node is a member of a cluster.
@@ -82,6 +87,7 @@ type Node struct {
 	accessPath   string
 	suiteToken   string
 	clientTokens []string
+	requestRate  int
 }
 
 // Start starts a cluster and waits until it grants locks. The caller must call Close, unless there is an error.
@@ -106,11 +112,19 @@ func (c *Cluster) start(ctx context.Context, cfg Config) error {
 		if cfg.RejectHTTP2 {
 			n.Proxy.RejectHTTP2()
 		}
+		if cfg.Metrics || cfg.HTTPBalancer { // this port also serves the health checks
+			n.metricsAddr = loopback.FreeAddr()
+		}
 		n.advertised = cmp.Or(cfg.Advertise, n.Proxy.Addr())
 		peers = append(peers, n.ID+"="+n.raftProxy.Addr())
 	}
 	for range cfg.Balancers {
 		if err := c.addBalancer(); err != nil {
+			return err
+		}
+	}
+	if cfg.HTTPBalancer {
+		if err := c.addHTTPBalancer(cfg); err != nil {
 			return err
 		}
 	}
@@ -196,14 +210,14 @@ func (n *Node) start(ctx context.Context, cfg Config, peers []string) error {
 	if cfg.ClockTokens {
 		n.args = append(n.args, "--clock-tokens")
 	}
-	if cfg.Metrics {
-		n.metricsAddr = loopback.FreeAddr()
+	if n.metricsAddr != "" {
 		n.args = append(n.args, "--metrics-addr", n.metricsAddr)
 	}
 	if len(cfg.AccessTokens) > 0 {
 		n.accessPath = filepath.Join(cfg.Dir, n.ID+".yaml")
 		n.suiteToken = NewAccessToken()
 		n.clientTokens = slices.Clone(cfg.AccessTokens)
+		n.requestRate = cfg.RequestRate
 		if err := n.writeAccessFile(); err != nil {
 			return err
 		}
@@ -219,6 +233,9 @@ func (n *Node) run() (err error) {
 
 // Close kills the nodes and closes their proxies.
 func (c *Cluster) Close() {
+	if c.httpBalancer != nil {
+		c.httpBalancer.close()
+	}
 	for _, b := range c.balancers {
 		b.Proxy.Close()
 	}
@@ -256,6 +273,9 @@ func (c *Cluster) Balancer() *Balancer { return c.balancers[0] }
 
 // Endpoints returns the addresses for the client under test: those of the balancers, or else the proxies of the nodes.
 func (c *Cluster) Endpoints() []string {
+	if c.httpBalancer != nil {
+		return []string{c.httpBalancer.front.Addr()}
+	}
 	var addrs []string
 	for _, b := range c.balancers {
 		addrs = append(addrs, b.Proxy.Addr())
