@@ -166,6 +166,7 @@ def in_virtual_time(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[
         with (
             in_this_thread(_clock, "now", loop.time),
             in_this_thread(_clock, "monotonic", loop.time),
+            in_this_thread(_clock, "wall", loop.time),
             in_this_thread(_process, "current", lambda: process),
             patch.object(_retry, "_random", random.Random(1)),
             patch.object(_limits, "_open_file_limit", lambda: 1024),

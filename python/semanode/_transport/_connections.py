@@ -5,12 +5,19 @@ from __future__ import annotations
 import asyncio
 from dataclasses import dataclass
 
+from semanode._runtime import _clock
 from semanode._runtime._limits import Limits
 from semanode._runtime._retry import RedialBudget
 from semanode._transport._response import HTTPError, Response, buffered
 
 MAX_IDLE_TIME = 60.0
 """How long a connection stays in the pool, in seconds. Nodes and most proxies keep an idle connection longer."""
+MAX_IDLE_TIME_BEFORE_WAIT = 2.0
+"""A wait replaces a connection that has been idle for this many seconds, because it may have died silently.
+
+Other requests detect that by their overdue response. To a wait it looks like a busy lock, and its probes succeed on
+other connections.
+"""
 
 
 @dataclass(eq=False, slots=True)
@@ -19,6 +26,8 @@ class Connection:
     writer: asyncio.StreamWriter
     used: float = 0.0
     """The time of its last response, or 0 before the first."""
+    used_wall: float = 0.0
+    """The same time on the wall clock."""
     rejected: bool = False
     """Its last response has rejected the caller's credentials or permissions."""
     last_request: bytes = b""
@@ -29,6 +38,10 @@ class Connection:
         if now - self.used >= MAX_IDLE_TIME or self.reader.at_eof() or self.writer.is_closing():
             return False
         return buffered(self.reader) == 0  # unread data would be taken for the next response
+
+    def used_recently(self, now: float) -> bool:
+        idle_time = max(now - self.used, _clock.wall() - self.used_wall)
+        return idle_time < MAX_IDLE_TIME_BEFORE_WAIT
 
     def reject_duplicate(self, request: bytes, response: Response) -> None:
         """Raise if a proxy has delivered the previous response again. A second copy of a grant must never be used."""
@@ -57,7 +70,7 @@ class Pool:
         """Separate, because a release has too few tries to wait for a refill."""
         self._sweep_timer: asyncio.TimerHandle | None = None
 
-    def take(self, *, is_release: bool) -> Connection | None:
+    def take(self, *, is_release: bool, is_wait: bool) -> Connection | None:
         """Return an idle connection, or None if the caller must open one."""
         now = asyncio.get_running_loop().time()
         has_rejected = bool(self._idle) and self._idle[0].rejected
@@ -67,15 +80,20 @@ class Pool:
             return None
         while self._idle:
             connection = self._idle.pop()
-            if connection.usable(now):
-                self._limits.remove_idle(connection.close)
-                return connection
-            self._discard(connection)
+            if not connection.usable(now):
+                self._discard(connection)
+                continue
+            if is_wait and not connection.used_recently(now):
+                self._discard(connection)
+                return None  # the others are no newer, but renewals can still use them
+            self._limits.remove_idle(connection.close)
+            return connection
         return None
 
     def put(self, connection: Connection) -> None:
         loop = asyncio.get_running_loop()
         connection.used = loop.time()
+        connection.used_wall = _clock.wall()
         if connection.rejected:
             self._idle.insert(0, connection)
         else:

@@ -102,7 +102,14 @@ class Try:
             return content
 
         request = node.origin.request(
-            call.method, call.target(), headers, body, connect=within, respond=wait + within, is_release=call.is_release
+            call.method,
+            call.target(),
+            headers,
+            body,
+            connect=within,
+            respond=wait + within,
+            is_release=call.is_release,
+            is_wait=call.wait > 0,
         )
         async with request as reply:
             self._note_head(node, call, reply, wait)
