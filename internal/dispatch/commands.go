@@ -116,8 +116,7 @@ func lookup(method string) *command {
 	return &command{method: method, scope: forbidden, external: true}
 }
 
-// commandOf returns the command of a call. For an unknown method it returns that of the stream,
-// so that the call is still charged to its caller.
+// commandOf returns the command of a call. For a probe or an unknown method, it returns that of the stream.
 func commandOf(m wire.Method) *command {
 	if m < wire.MethodAcquire || m > wire.MethodSwap {
 		return cmdExchange

@@ -140,6 +140,12 @@ func appendRequest(b []byte, c *Call) []byte {
 	return protoenc.End(b, at)
 }
 
+// AppendProbe appends a call with the ID 0 and without a request to an ExchangeRequest. A node rejects it at once.
+func AppendProbe(b []byte) []byte {
+	b, at := protoenc.Begin(b, 1)
+	return protoenc.End(b, at)
+}
+
 // AppendCancel appends the cancellation of a call to an ExchangeRequest.
 func AppendCancel(b []byte, id uint64) []byte {
 	b, outer := protoenc.Begin(b, 1)

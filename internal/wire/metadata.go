@@ -2,8 +2,9 @@ package wire
 
 // The metadata keys of the protocol. Package transport documents them.
 const (
-	ForwardedKey = "sema-forwarded"
-	IDOnlyKey    = "sema-id-only"
-	LeaderKey    = "sema-leader"
-	NodeKey      = "sema-node"
+	ForwardedKey  = "sema-forwarded"
+	FreeProbesKey = "sema-free-probes"
+	IDOnlyKey     = "sema-id-only"
+	LeaderKey     = "sema-leader"
+	NodeKey       = "sema-node"
 )

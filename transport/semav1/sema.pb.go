@@ -3852,7 +3852,8 @@ type Call struct {
 	// How long the caller will wait, counted from now. 0 means as long as the stream is open.
 	TimeoutMicros uint64 `protobuf:"varint,2,opt,name=timeout_micros,json=timeoutMicros,proto3" json:"timeout_micros,omitempty"`
 	// A call without a request serves as a probe, because the node rejects it at once, normally as
-	// UNIMPLEMENTED. It counts toward the caller's request rate. The response shows that the node reads
+	// UNIMPLEMENTED. It counts toward the caller's request rate only on older nodes, which omit the key
+	// "sema-free-probes" from the stream's response header. The response shows that the node reads
 	// the stream, but not that it has a leader. HTTP/2 pings are allowed only every 5 s.
 	//
 	// Types that are valid to be assigned to Request:
