@@ -1,5 +1,16 @@
 package client
 
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc/connectivity"
+	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
+
+	"github.com/semanode/sema/internal/retry"
+	"github.com/semanode/sema/internal/rpcclient/nodeconn"
+)
+
 // If a connection goes silent, a new one may work: the network may have lost the old one, or a load balancer may select
 // a better node. But the node may only be busy, and then the old connection responds long before a new one is ready. A
 // client that has no better node therefore races the two, and closes the loser.
@@ -8,10 +19,42 @@ package client
 func (ns *nodes) dialSpare(n *node) {
 	if n.spare == nil && n.silent() && n.established() {
 		n.spare, _ = ns.newEndpoint(n.endpoint, n.resolved) // the address was accepted before
+		if n.spare != nil {
+			ns.closing.Go(n.spare.probeSpare)
+		}
 	}
 	if n.spare != nil {
 		n.spare.conn.ConnectSoon()
 	}
+}
+
+// probeSpare probes the spare connection n until it responds or is closed. A handshake is no sign of life, because an HTTP
+// proxy completes it at once, however slow the nodes are. One probe is not enough, because it may go to a frozen node.
+func (n *node) probeSpare() {
+	health := healthv1.NewHealthClient(n.conn.ClientConn)
+	var timeout time.Duration
+	for n.awaitEstablished() {
+		timeout = min(max(2*timeout, nodeconn.ProbeTimeout(n.conn.Conn)), retry.MaxResponseTime)
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
+		_, err := health.Check(ctx, &healthv1.HealthCheckRequest{})
+		if !isUnreachable(err) {
+			n.responded.Store(true)
+			cancel()
+			return
+		}
+		n.conn.WaitForStateChange(ctx, connectivity.Ready) // paces the probes that a proxy rejects at once
+		cancel()
+	}
+}
+
+// awaitEstablished waits until n has a connection, without dialing. It returns false once n is closed.
+func (n *node) awaitEstablished() bool {
+	state := n.conn.GetState()
+	for state != connectivity.Ready && state != connectivity.Shutdown {
+		n.conn.WaitForStateChange(context.Background(), state)
+		state = n.conn.GetState()
+	}
+	return state == connectivity.Ready
 }
 
 // settleSpares ends the races that have a winner. ns.mu must be held.
@@ -19,7 +62,7 @@ func (ns *nodes) settleSpares() {
 	for i, n := range ns.endpoints {
 		switch {
 		case n.spare == nil:
-		case n.silent() && n.spare.connected():
+		case n.silent() && n.spare.connected() && n.spare.responded.Load():
 			ns.endpoints[i] = n.spare
 			n.spare = nil
 			ns.forget(n)

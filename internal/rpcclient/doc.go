@@ -17,7 +17,7 @@
 //
 // A frozen node does not close its connections. A client or follower that gets no response sends a health check (a
 // probe), and after 0.4 s (longer for distant nodes) retries its calls elsewhere. If a node passes probes but does not
-// respond, the client avoids it for five times the call's timeout.
+// respond, the client avoids it for five times the call's timeout. Behind an HTTP proxy, it also probes on the stream itself.
 //
 // A busy node misses that timeout too, and a probe or a handshake costs it several times as much as a call. The client
 // therefore keeps the connection for 10 s more (a follower for 4 s), and probes later

@@ -34,8 +34,8 @@ const (
 // wait for others.
 //
 // The first call opens the stream, and the next call reopens it if it breaks. A Stream runs one
-// sending and one receiving goroutine. A caller that has the stream to itself sends its own call,
-// which saves two goroutine switches.
+// sending and one receiving goroutine, and one that probes the node if it is behind an HTTP proxy. A caller
+// that has the stream to itself sends its own call, which saves two goroutine switches.
 //
 // A gRPC stream delivers in order. While thousands of calls are open, renewals and releases therefore use a second
 // one, so that they do not wait behind acquires that the node has not read yet.
@@ -110,6 +110,7 @@ type clientStream struct {
 	flushed     bool   // the node has responded to loneID, so gRPC has written all messages
 	responded   bool   // the node has sent at least one message
 	draining    bool   // the node accepts no more calls on this stream
+	liveness    liveness
 	sweeper     *time.Timer
 	sweepAt     time.Time
 }
@@ -203,6 +204,7 @@ func (s *Stream) enqueue(p *pendingCall) (cs *clientStream, direct bool, err err
 	p.id = cs.lastID
 	cs.open[p.id] = p
 	cs.queue = append(cs.queue, p)
+	cs.liveness.callStarted()
 	if p.endsBySweep() {
 		cs.scheduleSweep(p.deadline)
 	}

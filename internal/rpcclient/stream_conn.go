@@ -28,6 +28,9 @@ func (cs *clientStream) run() {
 	}
 	_ = st.Context() // disables gRPC's transparent retries, which would hold a lock that senders need
 	cs.rpc = st
+	if cs.stream.mayBeProxied() {
+		cs.stream.wg.Go(cs.monitor)
+	}
 	received := make(chan struct{})
 	go func() {
 		defer close(received)
@@ -120,6 +123,10 @@ func (cs *clientStream) gather() {
 func (cs *clientStream) nextMessage(message []byte) (_ []byte, more, last bool) {
 	cs.stream.mu.Lock()
 	defer cs.stream.mu.Unlock()
+	if cs.liveness.probeDue {
+		cs.liveness.probeDue = false
+		message = wire.AppendProbe(message)
+	}
 	n := 0
 	for ; n < len(cs.canceled) && len(message) < wire.FullMessage; n++ {
 		message = wire.AppendCancel(message, cs.canceled[n])
@@ -161,9 +168,12 @@ func (cs *clientStream) receive(st grpc.ClientStream) error {
 	var message wire.Undecoded
 	var answers []wire.AnswerMessage
 	var woken []*pendingCall
-	for {
+	for first := true; ; first = false {
 		if err := st.RecvMsg(&message); err != nil {
 			return err
+		}
+		if first && cs.stream.mayBeProxied() {
+			cs.readHeader(st)
 		}
 		var draining bool
 		var err error
@@ -193,11 +203,13 @@ func (cs *clientStream) assign(answers []wire.AnswerMessage, draining bool, woke
 	cs.stream.mu.Lock()
 	defer cs.stream.mu.Unlock()
 	cs.responded = true
+	cs.liveness.heardAtID = cs.lastID
+	cs.liveness.silence = 0
 	for i := range answers {
 		m := &answers[i]
 		p := cs.open[m.ID]
 		if p == nil {
-			continue // the call was abandoned
+			continue // a probe, or a call that was abandoned
 		}
 		if m.ID == cs.loneID {
 			cs.flushed = true

@@ -47,10 +47,14 @@ type Conn struct {
 	multiplexed atomic.Pointer[PendingFunc] // see Watch
 	checking    atomic.Bool                 // the goroutine is running
 	doubted     atomic.Bool                 // Doubt was called since the last check
+	remeasure   atomic.Bool                 // see Remeasure
 
 	latency          latency
 	keepIfSilent     bool         // see KeepIfSilent
 	firstByteTimeout atomic.Int64 // a time.Duration, or 0; see RedialIfSilent
+
+	proxied     chan struct{} // see Proxied
+	proxiedOnce sync.Once
 
 	mu         sync.Mutex // serializes starting the goroutine with Close
 	wg         sync.WaitGroup
@@ -66,7 +70,7 @@ type Conn struct {
 // call with the given context may wait for the connection. Zero selects the default of 0.5 s.
 func New(target string, creds credentials.TransportCredentials, maxWait func(context.Context) time.Duration,
 	options ...grpc.DialOption) (*Conn, error) {
-	c := &Conn{maxWait: maxWait}
+	c := &Conn{maxWait: maxWait, proxied: make(chan struct{})}
 	var err error
 	options = append([]grpc.DialOption{grpc.WithTransportCredentials(watchingCreds{creds, c})}, options...)
 	c.ClientConn, err = grpc.NewClient(target, options...)

@@ -4,8 +4,10 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/retry"
@@ -77,7 +79,7 @@ func (c *Conn) run() {
 	sinceProbe := checksPerProbe // in checks
 	stride := 1                  // in checks
 	for {
-		if conn := c.current.Load(); conn != nil && c.latency.isDue() {
+		if conn := c.current.Load(); conn != nil && c.needsMeasurement() {
 			c.probe(conn, false)
 		}
 		// Thousands of idle checks would add to the load.
@@ -123,6 +125,9 @@ func (c *Conn) run() {
 	}
 }
 
+// needsMeasurement reports whether to send a probe only to update the estimate of the latency.
+func (c *Conn) needsMeasurement() bool { return c.remeasure.Swap(false) || c.latency.isDue() }
+
 // isOverdue reports whether load cannot explain a silence of this many checks. received is the value of c.received
 // at its start.
 func (c *Conn) isOverdue(silence int, received uint64) bool {
@@ -152,7 +157,9 @@ func (c *Conn) probe(conn *watchedConn, doubted bool) {
 	defer cancel()
 	done := make(chan error, 1)
 	go func() {
-		_, err := healthv1.NewHealthClient(c.ClientConn).Check(ctx, &healthv1.HealthCheckRequest{})
+		var header metadata.MD
+		_, err := healthv1.NewHealthClient(c.ClientConn).Check(ctx, &healthv1.HealthCheckRequest{}, grpc.Header(&header))
+		DetectProxy(c, header)
 		done <- err
 	}()
 	for silentSince, gaveUp := began, false; ; {
