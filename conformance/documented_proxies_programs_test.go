@@ -45,6 +45,26 @@ http:
     foreign: {loadBalancer: {servers: [{url: %[3]q}]}}
 `
 
+// traefikHTTPRouters is the configuration that the manual describes under "HTTP routers".
+const traefikHTTPRouters = `
+http:
+  routers:
+    sema-http: {rule: 'Host("locks.example.com")', tls: {}, service: sema-http}
+    sema-grpc:
+      rule: Host("locks.example.com") && HeaderRegexp("Content-Type", "^application/grpc")
+      tls: {}
+      service: sema-grpc
+  services:
+    sema-http:
+      loadBalancer:
+        servers: [{url: "http://10.0.0.1:7362"}, {url: "http://10.0.0.2:7362"}, {url: "http://10.0.0.3:7362"}]
+        healthCheck: {scheme: http, port: 7390, path: /livez, interval: 1s, timeout: 1s}
+    sema-grpc:
+      loadBalancer:
+        servers: [{url: "h2c://10.0.0.1:7362"}, {url: "h2c://10.0.0.2:7362"}, {url: "h2c://10.0.0.3:7362"}]
+        healthCheck: {scheme: http, port: 7390, path: /livez, interval: 1s, timeout: 1s}
+`
+
 func startTraefik(s *scene, config string, site foreignSite) {
 	dir := s.t.TempDir()
 	base := fmt.Sprintf(traefikBase, site.keyPair, foreignHost, site.backend)

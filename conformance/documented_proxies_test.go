@@ -31,7 +31,8 @@ const (
 // proxyCase is a configuration from the manual.
 type proxyCase struct {
 	name       string
-	heading    string
+	heading    string // above the configuration in the manual
+	config     string // instead of a heading, if the manual only describes it
 	start      func(s *scene, config string, site foreignSite)
 	nodeTLS    bool
 	serverName string // if set, the only name in the nodes' certificate
@@ -41,6 +42,7 @@ var proxyCases = []proxyCase{
 	{name: "TraefikTCP", heading: "Forward TCP", start: startTraefik, nodeTLS: true},
 	{name: "TraefikTCPWithServerName", heading: "Forward TCP", start: startTraefik, nodeTLS: true, serverName: "node.sema"},
 	{name: "TraefikTLS", heading: "Terminate TLS", start: startTraefik},
+	{name: "TraefikHTTP", config: traefikHTTPRouters, start: startTraefik},
 	{name: "Caddy", heading: "Caddy", start: startCaddy},
 }
 
@@ -70,7 +72,11 @@ type proxyScene struct {
 
 func (p *proxyScene) run() {
 	p.startNodes()
-	p.start(p.scene, p.documentedBlock(p.heading), p.startForeignSite())
+	config := p.proxyCase.config
+	if p.heading != "" {
+		config = p.documentedBlock(p.heading)
+	}
+	p.start(p.scene, config, p.startForeignSite())
 	p.eventually(p.probeRoutes)
 
 	p.checkTokenRequired()
@@ -118,8 +124,10 @@ func (p *proxyScene) checkTokenRequired() {
 	}
 }
 
-// checkFailovers requires that every client keeps a lock and a queue position through a killed leader and a rolling restart.
+// checkFailovers requires that every client keeps a lock and a queue position through a frozen leader, a killed leader and
+// a rolling restart. Watches and gateways must keep working too.
 func (p *proxyScene) checkFailovers() {
+	revealFollowers := p.hideFollowers()
 	blocker := p.rival(job).awaitAcquired()
 	var holders, waiters []*acquisition
 	var renewals []func()
@@ -130,12 +138,31 @@ func (p *proxyScene) checkFailovers() {
 		renewals = append(renewals, holder.awaitRenewed)
 		waiters = append(waiters, c.acquire(job, options{owner: d.Name}).awaitQueued())
 	}
+	awaitWatches := p.startWatches()
+	renewAtOnce := p.startGateway()
+	renewLater := p.startGateway()
 	requireKept := func() {
 		p.concurrently(
 			func() { p.concurrently(renewals...) },
 			func() { p.requireQueue(abandonedAfter, waiters...) },
+			awaitWatches,
+			renewAtOnce,
+			func() {
+				p.sleep(healthCheckTime) // by then, only the gateway's old stream leads to the failed node
+				renewLater()
+			},
 			p.requireForeignSite,
 		)
+	}
+	revealFollowers()
+
+	if p.serverName == "" { // saves time: the same configuration also runs without a server name
+		p.t.Log("freezing the leader")
+		resume, err := p.cluster.Target().Freeze(p.ctx)
+		p.must(err)
+		requireKept()
+		p.must(resume())
+		p.must(p.cluster.AwaitReady(p.ctx))
 	}
 
 	p.t.Log("killing the leader")
@@ -161,6 +188,26 @@ func (p *proxyScene) checkFailovers() {
 	p.releaseAll(holders)
 	blocker.release()
 	p.releaseAll(waiters)
+}
+
+// hideFollowers makes the leader the target, and the only node to which the proxy can connect clients until reveal is called.
+func (p *proxyScene) hideFollowers() (reveal func()) {
+	p.must(p.cluster.SelectTarget(p.ctx, nodes.Leader))
+	var restarts []func() error
+	for _, n := range p.cluster.Nodes()[1:] {
+		restart, err := n.Hide()
+		p.must(err)
+		p.must(p.cluster.AwaitReady(p.ctx))
+		restarts = append(restarts, restart)
+	}
+	p.eventually(p.probeRoutes)
+	return func() {
+		for _, restart := range restarts {
+			p.must(restart())
+			p.must(p.cluster.AwaitReady(p.ctx))
+		}
+		p.sleep(healthCheckTime) // the proxy adds the followers again
+	}
 }
 
 // connect starts a driver, and opens a client whose only endpoint is the proxy.

@@ -83,3 +83,22 @@ func (cfg HostsConfig) newNode(id, host string) *Node {
 	}
 	return n
 }
+
+// Hide restarts a node of [StartOnHosts] on other client and metrics ports, so that a proxy considers it down. Its peers
+// and the suite still reach it. reveal restarts it on its usual ports. Neither waits until the node is ready.
+func (n *Node) Hide() (reveal func() error, err error) {
+	clientAddr := n.clientAddr
+	metricsAddr := n.metricsAddr
+	reveal = func() error { return n.restartAt(clientAddr, metricsAddr) }
+	host, _, _ := strings.Cut(clientAddr, ":")
+	return reveal, n.restartAt(host+":8362", host+":8390")
+}
+
+func (n *Node) restartAt(clientAddr, metricsAddr string) error {
+	restart := n.Crash()
+	n.clientAddr = clientAddr
+	n.metricsAddr = metricsAddr
+	n.args[slices.Index(n.args, "--grpc-addr")+1] = clientAddr
+	n.args[slices.Index(n.args, "--metrics-addr")+1] = metricsAddr
+	return restart()
+}
