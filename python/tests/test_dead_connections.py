@@ -13,6 +13,7 @@ from semanode._backend import Attempt
 from semanode._runtime import _clock
 
 LATENCY = 0.01
+RECOVERY_TIME = 2.1
 
 
 class NodeBehindNAT(FakeNode):
@@ -39,10 +40,10 @@ async def cycle(client: semanode.Client, name: str = "a", wait: float = 12) -> N
 
 
 @pytest.mark.parametrize("endpoints", [1, 3])
-@pytest.mark.parametrize("wait", [0.05, 0.3, 1, 12, 60])
+@pytest.mark.parametrize("wait", [0.05, 0.3, 1, 2.8, 3, 12, 60])
 @in_virtual_time
-async def test_free_lock_is_granted_at_once_after_connections_died(endpoints: int, wait: float) -> None:
-    """A wait replaces a connection that has been idle for 2 s.
+async def test_free_lock_is_granted_after_connections_died(endpoints: int, wait: float) -> None:
+    """A wait leaves a dead connection when its first heartbeat is overdue, or does not use it.
 
     Motivation: on a dead connection, a free lock looks busy for the whole wait.
     """
@@ -55,7 +56,7 @@ async def test_free_lock_is_granted_at_once_after_connections_died(endpoints: in
         await asyncio.sleep(2.1)
         began = now()
         await cycle(client, wait=wait)
-        assert now() - began == pytest.approx(2 * LATENCY)
+        assert now() - began < min(wait, RECOVERY_TIME)
 
 
 @in_virtual_time
@@ -67,7 +68,7 @@ async def test_pause_that_only_the_wall_clock_shows_counts_as_idle_time() -> Non
         resumed_at = _clock.wall() + 600
         with patch.object(_clock, "wall", lambda: resumed_at):
             await cycle(client)
-        assert now() == pytest.approx(4 * LATENCY)
+        assert now() < RECOVERY_TIME
 
 
 @in_virtual_time
@@ -80,17 +81,17 @@ async def test_concurrent_waits_each_replace_a_dead_connection() -> None:
         await asyncio.sleep(6)
         began = now()
         await asyncio.gather(cycle(client, "a"), cycle(client, "b"))
-        assert now() - began == pytest.approx(2 * LATENCY)
+        assert now() - began < RECOVERY_TIME
 
 
-@pytest.mark.parametrize(("idle", "closed"), [(1.9, [False]), (2.1, [True, False])])
+@pytest.mark.parametrize(("idle", "wait", "closed"), [(1.9, 1, [False]), (2.1, 1, [True, False]), (30, 12, [False])])
 @in_virtual_time
-async def test_idleness_costs_a_connection_but_no_request(idle: float, closed: list[bool]) -> None:
+async def test_only_a_short_wait_replaces_an_idle_connection(idle: float, wait: float, closed: list[bool]) -> None:
     async with connected(node := NodeBehindNAT()) as backend:
         client = semanode.Client(backend=backend)
         await cycle(client)
         await asyncio.sleep(idle)
-        await cycle(client)
+        await cycle(client, wait=wait)
         assert [operation for _, operation in node.requests] == ["acquire", "release"] * 2
         assert [connection.done() for connection in node.connections] == closed
 

@@ -12,11 +12,11 @@ from semanode._transport._response import HTTPError, Response, buffered
 
 MAX_IDLE_TIME = 60.0
 """How long a connection stays in the pool, in seconds. Nodes and most proxies keep an idle connection longer."""
-MAX_IDLE_TIME_BEFORE_WAIT = 2.0
-"""A wait replaces a connection that has been idle for this many seconds, because it may have died silently.
+DOUBTFUL_AFTER = 2.0
+"""A connection that has been idle for this many seconds may have died silently.
 
-Other requests detect that by their overdue response. To a wait it looks like a busy lock, and its probes succeed on
-other connections.
+To a wait, that looks like a busy lock, and its probes succeed on other connections. A wait on such a connection
+therefore expects a heartbeat. One that is too short to be repeated uses a new connection instead.
 """
 
 
@@ -41,7 +41,7 @@ class Connection:
 
     def used_recently(self, now: float) -> bool:
         idle_time = max(now - self.used, _clock.wall() - self.used_wall)
-        return idle_time < MAX_IDLE_TIME_BEFORE_WAIT
+        return idle_time < DOUBTFUL_AFTER
 
     def reject_duplicate(self, request: bytes, response: Response) -> None:
         """Raise if a proxy has delivered the previous response again. A second copy of a grant must never be used."""
@@ -70,7 +70,7 @@ class Pool:
         """Separate, because a release has too few tries to wait for a refill."""
         self._sweep_timer: asyncio.TimerHandle | None = None
 
-    def take(self, *, is_release: bool, is_wait: bool) -> Connection | None:
+    def take(self, *, is_release: bool, needs_recent: bool) -> Connection | None:
         """Return an idle connection, or None if the caller must open one."""
         now = asyncio.get_running_loop().time()
         has_rejected = bool(self._idle) and self._idle[0].rejected
@@ -83,7 +83,7 @@ class Pool:
             if not connection.usable(now):
                 self._discard(connection)
                 continue
-            if is_wait and not connection.used_recently(now):
+            if needs_recent and not connection.used_recently(now):
                 self._discard(connection)
                 return None  # the others are no newer, but renewals can still use them
             self._limits.remove_idle(connection.close)

@@ -133,6 +133,10 @@ class LongWait(Try):
             if self._lead_timer:
                 self._lead_timer.cancel()
 
+    def note_doubtful_connection(self) -> None:
+        self._uses_probes = False
+        self._prober.remove(self.node, self._leave)
+
     def mark_sent(self, call: Call[Any]) -> None:
         super().mark_sent(call)
         self._start = _clock.monotonic()

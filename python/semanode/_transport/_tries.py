@@ -9,7 +9,7 @@ from typing import Any, Generic, TypeVar
 
 from semanode._errors import Denied, LimitReached, SemaError, Unauthenticated
 from semanode._runtime import _clock
-from semanode._runtime._timeouts import CALL_TIME, FIRST_PROBE_AFTER, MAX_TRY_TIME, SWITCH_TIME
+from semanode._runtime._timeouts import CALL_TIME, FIRST_PROBE_AFTER, MAX_SILENCE, MAX_TRY_TIME, SWITCH_TIME
 from semanode._transport._call import Call, Failed, Mismatch
 from semanode._transport._nodes import Node
 from semanode._transport._response import TIMED_OUT, HTTPError, Response
@@ -66,7 +66,10 @@ class Try:
         if self.changed and not self.changed.done():
             self.changed.set_result(None)
 
-    # `LongWait` overrides the next three methods.
+    # `LongWait` overrides the next four methods.
+
+    def note_doubtful_connection(self) -> None:
+        """Record that the connection of the try may have died silently."""
 
     def switch_at(self) -> float:
         """Return when the try is overdue, so that the next one must start."""
@@ -109,7 +112,8 @@ class Try:
             connect=within,
             respond=wait + within,
             is_release=call.is_release,
-            is_wait=call.wait > 0,
+            needs_recent=0 < wait < MAX_SILENCE,
+            on_doubtful=self.note_doubtful_connection,
         )
         async with request as reply:
             self._note_head(node, call, reply, wait)
