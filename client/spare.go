@@ -19,8 +19,8 @@ import (
 func (ns *nodes) dialSpare(n *node) {
 	if n.spare == nil && n.silent() && n.established() {
 		n.spare, _ = ns.newEndpoint(n.endpoint, n.resolved) // the address was accepted before
-		if n.spare != nil {
-			ns.closing.Go(n.spare.probeSpare)
+		if spare := n.spare; spare != nil {
+			ns.closing.Go(func() { spare.probeSpare(ns.mayBeBalancer(spare)) })
 		}
 	}
 	if n.spare != nil {
@@ -30,10 +30,10 @@ func (ns *nodes) dialSpare(n *node) {
 
 // probeSpare probes the spare connection n until it responds or is closed. A handshake is no sign of life, because an HTTP
 // proxy completes it at once, however slow the nodes are. One probe is not enough, because it may go to a frozen node.
-func (n *node) probeSpare() {
+func (n *node) probeSpare(mayBeBalancer bool) {
 	health := healthv1.NewHealthClient(n.conn.ClientConn)
 	var timeout time.Duration
-	for n.awaitEstablished() {
+	for n.awaitEstablished(mayBeBalancer) {
 		timeout = min(max(2*timeout, nodeconn.ProbeTimeout(n.conn.Conn)), retry.MaxResponseTime)
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		_, err := health.Check(ctx, &healthv1.HealthCheckRequest{})
@@ -47,14 +47,35 @@ func (n *node) probeSpare() {
 	}
 }
 
-// awaitEstablished waits until n has a connection, without dialing. It returns false once n is closed.
-func (n *node) awaitEstablished() bool {
-	state := n.conn.GetState()
-	for state != connectivity.Ready && state != connectivity.Shutdown {
-		n.conn.WaitForStateChange(context.Background(), state)
-		state = n.conn.GetState()
+// awaitEstablished waits until the spare n has a connection. It returns false once n is closed.
+//
+// A load balancer that terminates TLS completes that handshake even for a frozen node, which defeats
+// [nodeconn.RedialIfSilent]. The same growing timeout therefore applies here, until HTTP/2 is established.
+func (n *node) awaitEstablished(mayBeBalancer bool) bool {
+	for timeout := retry.FirstByteTimeout; ; timeout = min(2*timeout, time.Minute) {
+		switch n.stateAfterDialing(timeout) {
+		case connectivity.Ready:
+			return true
+		case connectivity.Shutdown:
+			return false
+		}
+		if mayBeBalancer {
+			n.conn.HangUp()
+		}
 	}
-	return state == connectivity.Ready
+}
+
+// stateAfterDialing returns the state of n as soon as it is connected or closed, or after the timeout.
+func (n *node) stateAfterDialing(timeout time.Duration) connectivity.State {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	for {
+		state := n.conn.GetState()
+		settled := state == connectivity.Ready || state == connectivity.Shutdown
+		if settled || !n.conn.WaitForStateChange(ctx, state) {
+			return state
+		}
+	}
 }
 
 // settleSpares ends the races that have a winner. ns.mu must be held.
