@@ -2,7 +2,7 @@
 
 import { InvalidRequestError } from "./errors.js";
 import type { AcquireFields, AcquireRequest } from "./protocol.js";
-import type { LockOptions, Part } from "./types.js";
+import type { CampaignOptions, LockOptions, Part } from "./types.js";
 
 const DEFAULT_TTL = 30_000;
 const PART_OPTIONS = ["name", "permits", "weight", "shared"];
@@ -20,6 +20,7 @@ const LOCK_OPTIONS = [
   "windDown",
   "rejectNested",
 ];
+const CAMPAIGN_OPTIONS = ["owner", "ttl", "windDown", "atLeast", "atMost", "also"];
 
 function invalid(argument: string, expected: string, value: unknown): InvalidRequestError {
   // Other values may be secret or long, so the message names only their type.
@@ -122,13 +123,19 @@ function checkWindDown(windDown: number, ttl: number): void {
   if (!valid) throw invalid("windDown", "between 0 and half the TTL", windDown);
 }
 
-export function checkWork(work: unknown, extra: unknown): void {
+/** Checks the arguments of an election at once, because its acquires run in the background. */
+export function checkCampaign(name: string, options: CampaignOptions): void {
+  checkOptions(options, CAMPAIGN_OPTIONS);
+  acquireRequest(name, options, "", 0);
+}
+
+export function checkWork(method: string, work: unknown, extra: unknown): void {
   const followedByArgument = Boolean(extra) && work !== extra;
   if (typeof work !== "function" || followedByArgument) {
-    throw new InvalidRequestError("withLock takes a name, optional options and a function, in this order");
+    throw new InvalidRequestError(`${method} takes a name, optional options and a function, in this order`);
   }
   const kind = (work as { [Symbol.toStringTag]?: string })[Symbol.toStringTag];
   if (kind?.endsWith("GeneratorFunction")) {
-    throw new InvalidRequestError("a generator would run after withLock has released the lock: call lock() inside it");
+    throw new InvalidRequestError(`a generator would run after ${method} has released the lock: call lock() inside it`);
   }
 }

@@ -28,6 +28,10 @@ export class Dispatcher {
     this.#usesDefaultCa = !settings.ca && settings.endpoints.some(({ tls }) => tls);
   }
 
+  get closed(): boolean {
+    return this.#closed;
+  }
+
   /** Runs an operation that `signal` and `cancelAll` cancel. `onUpdate` receives the replies after the first. */
   async call<T>(
     operation: Operation,
@@ -73,6 +77,7 @@ export class Dispatcher {
   cancelAll(): void {
     this.#closed = true;
     for (const id of this.cancelable) thread.cancel(id);
+    this.wake();
   }
 
   /** Waits for the remaining replies, closes the idle connections, and lets the worker thread exit. */

@@ -1,4 +1,5 @@
 export { Client } from "./client.js";
+export type { Election } from "./election.js";
 export {
   ClientClosedError,
   DeniedError,

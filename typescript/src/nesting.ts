@@ -40,6 +40,11 @@ export function runUnder<T>(frame: Frame, work: () => T): T {
   return storage.run(frames, work);
 }
 
+/** Runs background work, which must not inherit the locks of its caller. */
+export function runOutsideLocks<T>(work: () => T): T {
+  return storage.run([], work);
+}
+
 /** Returns the Sema-Under header. If the locks exceed its limits, the innermost are kept. */
 export function underHeader(outer: Enclosing[]): string {
   const entries = outer

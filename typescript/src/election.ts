@@ -1,0 +1,138 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
+import { inspect } from "node:util";
+import { monotonic } from "./clock.js";
+import type { Dispatcher } from "./dispatcher.js";
+import { DeniedError, InvalidRequestError, messageOf, UnauthenticatedError } from "./errors.js";
+import type { HeldLock } from "./lock.js";
+import { type Locks, stop, type Work } from "./locks.js";
+import { enclosing, runOutsideLocks } from "./nesting.js";
+import type { CampaignOptions, LockOptions } from "./types.js";
+
+/** The least time between two acquires, in case `lead` ends or the acquire fails at once. */
+const MIN_INTERVAL = 1000;
+const CLOSE_WAIT = 20_000;
+
+/** One candidate's part in a leader election. It keeps the process alive, and its members can be destructured. */
+export interface Election extends AsyncDisposable {
+  /** Reports whether this candidate may act as the leader now. It reads the clock, and sends no request. */
+  readonly isLeader: () => boolean;
+  /**
+   * Leaves the election. A leader's signal aborts, and its lock is renewed until `lead` has ended. The call waits up to
+   * 20 s for the release, unless it is made inside `lead`. The client stays usable.
+   */
+  readonly close: () => Promise<void>;
+  /**
+   * Resolves when the campaign has ended after a `close` of the election or its client. It rejects if the acquire fails
+   * permanently, as for a missing permission. That also emits a `SemaWarning`, and is never an unhandled rejection.
+   */
+  readonly done: Promise<void>;
+}
+
+export class Candidate implements Election {
+  readonly done: Promise<void>;
+  readonly #dispatcher: Dispatcher;
+  readonly #locks: Locks;
+  readonly #name: string;
+  readonly #options: LockOptions;
+  readonly #lead: Work<unknown>;
+  readonly #closing = new AbortController();
+  /** The lock of the current term, until its release has finished. */
+  #term: HeldLock | undefined;
+  #wasElected = false;
+  #ended = false;
+
+  constructor(dispatcher: Dispatcher, locks: Locks, name: string, options: CampaignOptions, lead: Work<unknown>) {
+    this.#dispatcher = dispatcher;
+    this.#locks = locks;
+    this.#name = name;
+    this.#options = { ...options, signal: this.#closing.signal };
+    this.#lead = lead;
+    // The caller does not wait for the campaign, so its locks are not part of a deadlock.
+    this.done = runOutsideLocks(() => this.#run());
+    this.done.catch(() => {}); // a caller need not observe the result
+  }
+
+  readonly isLeader = (): boolean => {
+    return this.#term !== undefined && !this.#term.signal.aborted;
+  };
+
+  readonly close = async (): Promise<void> => {
+    this.#closing.abort();
+    if (this.#term?.held) stop(this.#term, "the election was closed");
+    this.#dispatcher.wake();
+
+    const calledByLead = enclosing().some(({ lock }) => lock === this.#term);
+    if (calledByLead) return;
+    await this.#dispatcher.waitFor(() => this.#ended, CLOSE_WAIT);
+    if (this.#term) this.#warn("the leader's function has not stopped in time, and keeps the lock until it ends");
+  };
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  get #closed(): boolean {
+    return this.#closing.signal.aborted || this.#dispatcher.closed;
+  }
+
+  async #run(): Promise<void> {
+    try {
+      while (!this.#closed) {
+        const nextStart = monotonic() + MIN_INTERVAL;
+        await this.#campaignOnce();
+        const pause = nextStart - monotonic();
+        if (pause > 0) await this.#dispatcher.waitFor(() => this.#closed, pause);
+      }
+    } catch (error) {
+      this.#warn(`the campaign has ended: ${messageOf(error)}`);
+      throw error;
+    } finally {
+      this.#ended = true;
+      this.#dispatcher.wake();
+    }
+  }
+
+  /** Waits for the lock and runs one term. It rejects only if the acquire has failed permanently. */
+  async #campaignOnce(): Promise<void> {
+    try {
+      await this.#locks.run(this.#name, this.#options, (lock) => this.#runTerm(lock));
+    } catch (error) {
+      if (this.#closed) return;
+      if (this.#term) this.#warn(`the term has ended: ${messageOf(error)}`);
+      else if (this.#isPermanent(error)) throw error;
+      else this.#warn(`retrying: ${messageOf(error)}`);
+    } finally {
+      this.#term = undefined;
+    }
+  }
+
+  async #runTerm(lock: HeldLock): Promise<void> {
+    if (this.#closed) return;
+    this.#term = lock;
+    this.#wasElected = true;
+    try {
+      await this.#lead.call(undefined, lock);
+    } catch (error) {
+      // Libraries replace the signal's reason with their own errors, so only the lock shows a loss. Its release reports it.
+      if (!lock.loss()) this.#warnOfFailure(error);
+    }
+  }
+
+  #isPermanent(error: unknown): boolean {
+    // Credentials that have worked may be in the middle of a rotation.
+    if (error instanceof UnauthenticatedError) return !this.#wasElected;
+    return error instanceof InvalidRequestError || error instanceof DeniedError;
+  }
+
+  /** Reports any value that `lead` throws. It omits an error's other fields, which may contain credentials. */
+  #warnOfFailure(error: unknown): void {
+    const { message, stack }: Partial<Error> = Object(error);
+    const description = typeof message === "string" ? message : inspect(error);
+    this.#warn(`the leader's function has failed: ${description}`, stack);
+  }
+
+  #warn(event: string, detail?: string): void {
+    process.emitWarning(`election ${JSON.stringify(this.#name)}: ${event}`, { type: "SemaWarning", detail });
+  }
+}
