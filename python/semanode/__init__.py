@@ -35,6 +35,7 @@ Every operation works in both threads and coroutines.
 from semanode import fence
 from semanode._blocks._loss import LossEvent
 from semanode._client import Client
+from semanode._election import Election
 from semanode._errors import (
     Denied,
     InvalidRequest,
@@ -84,6 +85,7 @@ __all__ = [
     "Deadlock",
     "DeadlockWaiter",
     "Denied",
+    "Election",
     "EndCause",
     "EndedHold",
     "HeldPart",

@@ -9,12 +9,13 @@ from datetime import timedelta
 from functools import partial
 from typing import Any, Self, TypeVar, cast, get_args
 
-from semanode import _arguments, _decorator, _names, _settings
+from semanode import _arguments, _decorator, _election, _names, _settings
 from semanode._arguments import Seconds, Time
 from semanode._backend import Backend, Request
 from semanode._blocks import _caller
 from semanode._blocks._caller import Caller
 from semanode._credentials import Path
+from semanode._election import Election
 from semanode._errors import InvalidRequest, LockLost
 from semanode._history import MAX_PAGE, History, Query, RankBy, Ranking
 from semanode._leases import _operations
@@ -164,6 +165,24 @@ class Client:
         request = Request(name, owner, ttl, _arguments.terms(permits, weight, shared, at_least, at_most, also))
         members = None if one_of is None else _arguments.one_of(one_of)
         return Lock(self, Options(request, _arguments.wait("wait", wait), reentrant, wind_down, on_lost, members))
+
+    def campaign(self, name: str, lead: Callable[[Lock], object], **options: Any) -> Election:
+        """Return a candidate for a leader election. Its block, or `Election.start`, begins the campaign.
+
+        Whenever the candidate holds the lock, `lead(lock)` runs in an empty context: an `async def` as a task, and any
+        other function in a daemon thread. After a loss or `Election.close`, the task is cancelled once, `lock.check`
+        raises, `lock.lost` is set and `on_lost` is called. When `lead` has returned or raised, the lock is released,
+        and the candidate queues again, at most once per second.
+
+        `options` are those of `lock`, except `wait` and those that allow several holders.
+        """
+        if "wait" in options:
+            raise InvalidRequest("a campaign lasts until it is closed: remove wait", name=name)
+        if rejected := sorted(options.keys() & {"permits", "weight", "shared", "one_of"}):
+            raise InvalidRequest(f"an election has one leader: remove {rejected[0]}", name=name)
+        if not callable(lead) or _decorator._is_generator_function(lead):
+            raise InvalidRequest("lead must be a function or coroutine function that takes the lock", name=name)
+        return Election(self.lock(name, **options), lead)
 
     def synchronized(
         self,
@@ -356,11 +375,12 @@ class Client:
     def close(self, *, wait: Seconds | None = 5) -> Answer[None]:
         """Wait up to `wait` seconds for running blocks to end and release their locks, then close the connections.
 
-        This is optional. It stops no work and releases no lock, and the client reconnects if it is used again. It does
-        not wait for a block that encloses the call, or for one whose thread is blocked in `result()`.
+        This is optional. It closes the client's elections, but stops no other work and releases no other lock. The
+        client reconnects if it is used again. The call does not wait for a block that encloses it, or for one whose
+        thread is blocked in `result()`.
         """
         caller = Caller.current()
-        enclosing = set()
+        enclosing = _election.close_all(self._session())
         for entry in _caller.in_context():
             # A callback or task inherits the entries of another task in its thread, which can continue.
             is_other_task = entry.caller.thread is caller.thread and entry.caller.task not in (None, caller.task)

@@ -1,22 +1,17 @@
-"""The Python code in docs/guides/recipes.md and scheduled-jobs.md behaves as the pages describe."""
+"""The Python code in docs/guides/scheduled-jobs.md behaves as the page describes."""
 
 from __future__ import annotations
 
-import asyncio
 import os
 import re
 import subprocess
 import sys
 from pathlib import Path
-from typing import Any
 
 import pytest
 from nodes import Nodes
 from servers.harness import PATIENCE, require
 from support import long
-
-from semanode import Client
-from semanode.testing import FakeCluster, redirect
 
 CHECKOUT = Path(__file__).parents[2]
 APSCHEDULER = """
@@ -38,23 +33,6 @@ if __name__ == "__main__":
         finished.acquire()
     scheduler.shutdown()
 """
-RESIGN_AND_EXIT = """
-import os
-
-async def main():
-    elected = asyncio.Event()
-
-    async def lead(token):
-        elected.set()
-        await asyncio.Event().wait()
-
-    task = asyncio.create_task(campaign(lead))
-    await elected.wait()
-    await resign(task)
-    os._exit(0)  # skips the cleanup of asyncio.run and of the client
-
-asyncio.run(main())
-"""
 
 
 def environment(**variables: str) -> dict[str, str]:
@@ -64,44 +42,11 @@ def environment(**variables: str) -> dict[str, str]:
     return inherited | {"PYTHONPATH": path} | variables
 
 
-def recipe(text: str, guide: str = "recipes.md") -> str:
+def recipe(text: str, guide: str) -> str:
     """Return the code block that contains the text."""
     page = (CHECKOUT / "docs/guides" / guide).read_text("utf-8")
     (block,) = (block for block in re.findall(r"^```python\n(.*?)^```", page, re.M | re.S) if text in block)
     return block
-
-
-@pytest.mark.parametrize("end", [FakeCluster.lose, FakeCluster.revoke])
-async def test_election_campaigns_again_after_a_loss(end: Any) -> None:
-    fake, terms, module = FakeCluster(), asyncio.Queue(), {}
-    exec(recipe("def campaign"), module)
-    is_leader = module["is_leader"]
-
-    async def lead(token: int) -> None:
-        terms.put_nowait(token)
-        await asyncio.Event().wait()
-
-    with redirect(module["client"], fake):
-        async with asyncio.timeout(PATIENCE):
-            campaign = asyncio.create_task(module["campaign"](lead))
-            assert not is_leader()
-            await terms.get()
-            assert is_leader() and await asyncio.to_thread(is_leader)
-            end(fake, "billing/leader")
-            assert not is_leader()
-            async with fake.client().lock("billing/leader"):
-                assert not is_leader()
-            await terms.get()
-            await module["resign"](campaign)
-            assert campaign.cancelled() and not is_leader()
-            await fake.client().wait_until_free("billing/leader")
-
-
-def test_leader_that_resigns_and_exits_leaves_the_lock_free(cluster: Nodes, name: str) -> None:
-    program = recipe("def campaign").replace("billing/leader", name) + RESIGN_AND_EXIT
-    variables = environment(SEMANODE_ENDPOINTS=",".join(cluster.endpoints))
-    subprocess.run([sys.executable, "-c", program], env=variables, check=True, timeout=PATIENCE)
-    assert not Client(cluster.endpoints).get(name).result().holders
 
 
 @pytest.mark.parametrize(

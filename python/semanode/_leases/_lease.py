@@ -45,6 +45,7 @@ class Lease:
     """Why the holder must stop although its lease is still valid. Renewal continues until it is rejected."""
     _maximum = math.inf
     """The time of `_clock.now` at which the maximum hold time ends."""
+    _dismissed = False
     _released = False
     _release_confirmed = False
 
@@ -86,7 +87,7 @@ class Lease:
     @property
     def lost(self) -> bool:
         """Whether the holder must stop its work. Once this is true, it stays true."""
-        return self.lapsed or self._cutoff is not None
+        return self.lapsed or self._cutoff is not None or self._dismissed
 
     @property
     def lapsed(self) -> bool:
@@ -150,7 +151,14 @@ class Lease:
             return "the lock expired or was released by force"
         if self._loop.failed.done:
             return f"the lock is no longer renewed, because {FAILED}"
+        if self._dismissed and not self.lapsed:
+            return "the election was closed"
         return "the lock could not be renewed in time"
+
+    def dismiss(self) -> None:
+        """Notify the leader of a closed election as for a loss. Renewal continues until the release."""
+        self._dismissed = True
+        self.ended.resolve(True)
 
     def _end_without_loop(self) -> None:
         """Report the lock as lost after the I/O thread has failed, unless its holder has released it."""

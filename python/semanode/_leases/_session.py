@@ -42,7 +42,10 @@ class Session:
         self.wait_warnings = _log.RateLimit()
         self.leak_warnings = _log.RateLimit()
         self.blocks: dict[object, tuple[object, object]] = {}
-        """The leases of running or releasing blocks, each with its thread and greenlet. Any thread may use this."""
+        """The running elections and the leases of running or releasing blocks, each with its thread and greenlet.
+
+        Any thread may use this.
+        """
         self._busy = ("", 0.0)
         """The name that was refused last, and until when it counts as busy. Threads replace both at once."""
 

@@ -86,6 +86,13 @@ QUEUE_RENEWAL_INTERVAL = 1.0
 QUEUE_GRACE = 2.0
 """How long a single try waits for callers that pass through the queue."""
 
+# Elections. The Java client uses the same values.
+
+CAMPAIGN_INTERVAL = 1.0
+"""The least time between two requests of a candidate, in case its work returns or its request fails at once."""
+RESIGN_PATIENCE = 20.0
+"""How long closing an election waits for the leader's work and release."""
+
 # Cleanup. A caller waits for the "patience", and the work then continues in the background.
 
 RELEASE_PATIENCE = 5.0
