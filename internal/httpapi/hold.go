@@ -26,6 +26,9 @@ type heldJSON struct {
 	Timeout   duration    `json:"timeout"`
 	ExpiresAt time.Time   `json:"expiresAt,omitzero"`
 	CreatedAt time.Time   `json:"createdAt,omitzero"`
+	Permits   int         `json:"permits,omitempty"` // omitted only for a shared lock
+	Weight    int         `json:"weight,omitempty"`  // at least 1, so that a client can recognize an older node
+	Shared    bool        `json:"shared,omitempty"`
 	Slots     []int       `json:"slots,omitempty"`
 	Fence     string      `json:"fence"`
 	AtMost    duration    `json:"atMost,omitempty"`
@@ -56,9 +59,14 @@ func expand(body any) any {
 }
 
 func heldToJSON(info sema.Info) heldJSON {
+	terms := info.Sharing().Terms
+	if !terms.Shared {
+		terms.Permits = max(1, terms.Permits)
+	}
 	return heldJSON{Status: sema.Acquired, Name: info.Name, Owner: info.Owner, Token: token(info.Token), Timeout: duration(info.Timeout),
 		ExpiresAt: info.ExpiresAt.UTC(), CreatedAt: info.CreatedAt.UTC(), Slots: info.Slots(), Fence: info.Fence(),
-		AtMost: duration(info.Sharing().AtMost), Also: partsToJSON(info), Cutoff: cutoffToJSON(info)}
+		Permits: terms.Permits, Weight: max(1, terms.Weight), Shared: terms.Shared,
+		AtMost: duration(terms.AtMost), Also: partsToJSON(info), Cutoff: cutoffToJSON(info)}
 }
 
 func (a *api) touch(r *http.Request, req *holdRequest) (response, error) {

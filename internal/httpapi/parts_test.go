@@ -142,3 +142,17 @@ func TestInvalidOptionsNameTheField(t *testing.T) {
 		t.Errorf("invalid requests reached the node: %v", got)
 	}
 }
+
+func TestRenewalReportsModeOfItsName(t *testing.T) {
+	inBubble(t, Config{}, func(h *harness) {
+		held := h.want(200, "POST", "/v1/acquire", `{"name": "mutex",
+			"also": [{"name": "pool", "permits": 8, "weight": 2}, {"name": "catalog", "shared": true}]}`)
+		for name, want := range map[string]string{
+			"mutex":   `Z","permits":1,"weight":1,"slots"`,
+			"pool":    `Z","permits":8,"weight":2,"slots"`,
+			"catalog": `Z","weight":1,"shared":true,"fence"`,
+		} {
+			h.contains(h.want(200, "POST", "/v1/touch", lockOf(held, name, "")), want)
+		}
+	})
+}
