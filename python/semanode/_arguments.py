@@ -113,3 +113,11 @@ def wait(argument: str, value: Seconds | None) -> float | None:
     if result < 0:
         raise InvalidRequest(f"{argument} must be 0 or more, or None, not {value}")
     return result
+
+
+def wind_down(value: Seconds, ttl: timedelta, name: str) -> float:
+    """Return the seconds of a lock's wind-down, which may take up to half its TTL."""
+    result = seconds("wind_down", value)
+    if result and not 0 < result <= ttl.total_seconds() / 2:
+        raise InvalidRequest(f"wind_down must be between 0 and half the TTL, not {result:g} s", name=name)
+    return result

@@ -24,6 +24,7 @@ from semanode._leases._deadline import Deadline
 from semanode._leases._session import Session
 from semanode._lock import Lock, Options
 from semanode._model import Change, ClusterStatus, Deadlock, Hold, Part, Semaphore
+from semanode._resume import ResumedLock
 from semanode._runtime import _process
 from semanode._runtime._results import Answer, Stream
 from semanode._secret import hide, hide_token
@@ -157,14 +158,28 @@ class Client:
         if ttl is not None and timeout != DEFAULT_TTL:
             raise InvalidRequest("ttl and timeout are the same setting: to limit the wait, use wait", name=name)
         ttl = _arguments.duration("timeout", timeout) if ttl is None else _arguments.duration("ttl", ttl)
-        wind_down = _arguments.seconds("wind_down", wind_down)
-        if wind_down and not 0 < wind_down <= ttl.total_seconds() / 2:
-            raise InvalidRequest(f"wind_down must be between 0 and half the TTL, not {wind_down:g} s", name=name)
+        wind_down = _arguments.wind_down(wind_down, ttl, name)
         if on_lost is not None and not _is_plain_function(on_lost):
             raise InvalidRequest("on_lost must be a plain function: in a coroutine, use lost.wait_async()", name=name)
         request = Request(name, owner, ttl, _arguments.terms(permits, weight, shared, at_least, at_most, also))
         members = None if one_of is None else _arguments.one_of(one_of)
         return Lock(self, Options(request, _arguments.wait("wait", wait), reentrant, wind_down, on_lost, members))
+
+    def resume(
+        self, name: str, token: int, *, wind_down: Seconds = 0, on_lost: Callable[[LockLost], object] | None = None
+    ) -> Lock:
+        """Return a lock whose block renews an existing grant, and then leaves it held for one TTL. See `Lock.detach`.
+
+        Entering the block renews the grant first, which needs the identity that acquired it. That raises `LockLost` if
+        the grant has ended or was revoked, and `Unavailable` or `OutcomeUnknown` after 10 s of an outage. An expired
+        grant can be resumed until it is reclaimed. `wind_down` and `on_lost` are those of `lock`.
+
+        Blocks with the same token share the lock, and do not exclude each other. Call `release_token` only when all of
+        them have ended, because a release does not wait for them. `Lock.release` also ends the grant for all of them.
+        """
+        wind_down = _arguments.wind_down(wind_down, timedelta.max, name)  # the first renewal returns the TTL
+        options = self.lock(name, on_lost=on_lost)._options
+        return ResumedLock(self, replace(options, wind_down=wind_down), _arguments.token(token))
 
     def campaign(self, name: str, lead: Callable[[Lock], object], **options: Any) -> Election:
         """Return a candidate for a leader election. Its block, or `Election.start`, begins the campaign.
@@ -267,6 +282,8 @@ class Client:
 
         Raises `NotHeld` if the lock has ended, in which case the work must stop. After a revocation or the maximum hold
         time, the error is a `RenewalRejected`: stop, and then release the lock.
+
+        An older node omits the permit limit, so `terms.permits` is then 0 unless the lock is shared.
         """
         name = _arguments.text("name", name)
         token = _arguments.token(token)

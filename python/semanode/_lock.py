@@ -289,6 +289,22 @@ class Lock:
         """The same as `release`, for coroutines."""
         await self._exit_async(self._entry_to_release(), None)
 
+    def detach(self) -> Hold:
+        """End an `acquire` like `release`, but leave the lock held for one TTL. Return its grant, for `Client.resume`.
+
+        This renews the lock for the last time, and only logs a warning if there is no response or the lock turns out
+        to be revoked. Raises `LockLost` if the lock was lost before.
+        """
+        entry = self._entry_to_release(detach=True)
+        self._exit(entry, None)
+        return entry.lease.hold
+
+    async def detach_async(self) -> Hold:
+        """The same as `detach`, for coroutines."""
+        entry = self._entry_to_release(detach=True)
+        await self._exit_async(entry, None)
+        return entry.lease.hold
+
     def _explicit_wait(self, blocking: bool, timeout: Seconds | None) -> float | None:
         self._outsiders.add(Scope.current())
         if not blocking:
@@ -516,8 +532,13 @@ class Lock:
             raise NotHeld("the lock was already released inside its block", name=self.name)
         return entry
 
-    def _entry_to_release(self) -> Entry:
+    def _entry_to_release(self, *, detach: bool = False) -> Entry:
         entry = self._entry_to_end(blocks=False)
+        is_in_use = entry.frame is not None or len(entry.siblings) > 1
+        if detach and is_in_use:
+            text = "cannot detach a lock that a block, a thread or an outer acquire still uses"
+            raise InvalidRequest(f"{text}: call detach() after a single acquire()", name=self.name)
+        entry.lease.detaches = detach
         if entry.statement and entry.frame:  # a plain block may take over from `acquire`, as with `threading.RLock`
             decorated = entry.frame.f_globals is vars(_decorator)
             entry.statement.outer = [other for other in list(self._entries) if other.frame or decorated]

@@ -70,9 +70,10 @@ class FakeCluster:
         async def advance() -> None:
             leases = self._leases()
             queues = {token for backend, token in _pool.heads if backend is self._memory}
-            cutoffs = self._memory.advance(duration, keep={*leases, *queues})
-            for token, lease in leases.items():
-                lease.note_cutoff(cutoffs.get(token))
+            tokens = {lease.hold.token for lease in leases}
+            cutoffs = self._memory.advance(duration, keep=tokens | queues)
+            for lease in leases:
+                lease.note_cutoff(cutoffs.get(lease.hold.token))
 
         Answer(advance).result()
 
@@ -84,8 +85,7 @@ class FakeCluster:
 
         async def lose() -> Hold:
             token = await self._oldest_token(name, "lost")
-            lease = self._leases().get(token)
-            if lease:
+            for lease in self._leases_of(token):
                 lease.lose(NotHeld("a test ended the lock", name=name))
             return self._memory.lose(name, token)
 
@@ -98,8 +98,7 @@ class FakeCluster:
         async def revoke() -> Hold:
             token = await self._oldest_token(name, "revoked")
             hold = await self._memory.revoke(name, token, duration)
-            lease = self._leases().get(token)
-            if lease:
+            for lease in self._leases_of(token):
                 lease.note_cutoff(hold.cutoff)
             return hold
 
@@ -111,8 +110,12 @@ class FakeCluster:
             raise NotHeld(f"the lock is not held, so it cannot be {action}", name=name)
         return semaphore.holders[0].token
 
-    def _leases(self) -> dict[int, Lease]:
-        return {lease.hold.token: lease for lease in renewing if lease.session.backend is self._memory}
+    def _leases(self) -> list[Lease]:
+        return [lease for lease in renewing if lease.session.backend is self._memory]
+
+    def _leases_of(self, token: int) -> list[Lease]:
+        """Return the leases of one grant, which has several if it was resumed more than once."""
+        return [lease for lease in self._leases() if lease.hold.token == token]
 
 
 @contextmanager

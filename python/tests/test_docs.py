@@ -7,12 +7,14 @@ import os
 import re
 import subprocess
 import sys
+import textwrap
 import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from nodes import Nodes
+from support import started
 
 from semanode import Client
 
@@ -27,6 +29,8 @@ EXPECTED_OUTPUT = {
     "Maximum hold time and revocation": "stopped: revoked",
     "Multi-locks": "deploying on runner 0",
     "Scheduled jobs": "sent None",
+    "Leader election": "billing under token",
+    "Locks across steps": "deploying under token",
     "Pools": "1 passed",
     "Inspecting locks": "ran for",
     "Testing your code": "1 passed",
@@ -85,6 +89,29 @@ def test_documented_program_prints_expected_output(heading: str, program: str, c
     assert process.returncode == 0 or "while True:" in program, output
     if "SIGTERM" in program:
         assert not Client(cluster.endpoints).lock("scheduler").locked()
+        assert not Client(cluster.endpoints).lock("billing/leader").locked()
+
+
+def test_election_example_survives_work_that_fails(cluster: Nodes) -> None:
+    failing_print = """
+        def print(*args, **kwargs):
+            del globals()["print"]
+            raise ConnectionError("the database has restarted")
+    """
+    prelude = f"import os; os.environ['SEMANODE_ENDPOINTS'] = {','.join(cluster.endpoints)!r}"
+    program = textwrap.dedent(failing_print) + dict(programs())["Leader election"]
+    with started(program, prelude=prelude) as child:
+        assert child.stdout
+        output = ""
+        for line in child.stdout:
+            output += line
+            if line.startswith("billing under token"):
+                break
+        child.terminate()
+        output += child.stdout.read()
+        assert child.wait() == 0, output
+    assert "ConnectionError: the database has restarted" in output
+    assert not Client(cluster.endpoints).lock("billing/leader").locked()
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="the commands are for a POSIX shell")

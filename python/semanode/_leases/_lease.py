@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import math
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 from functools import partial
 
 from semanode._backend import DirectTry, Request
@@ -36,6 +37,8 @@ class Lease:
     """Called on the I/O thread after each successful renewal of a lock that is still held."""
     replaced = False
     """The token belongs to another grant now, so a renewal or a release would affect another client's lock."""
+    detaches = False
+    """The grant outlives the lease: `release` renews it for the last time instead, and `abandon` does not undo it."""
 
     _renewer: Renewer | None = None
     _lapsed = False
@@ -60,17 +63,21 @@ class Lease:
     ) -> None:
         """With `tried`, which `acquire` must pass to the session, `acquire_blocking` may use the caller's thread."""
         self.session = session
-        self.request = request
+        self.set_request(request)
         self.acquired = _io_thread.Job(partial(self._acquire, acquire, renew))
         """The creator starts this job. It is done when the lock is held or the acquire has failed."""
         self.ended: Promise[bool] = Promise()
         """Resolves with True when the holder must stop its work, or with False when it releases the lock."""
         self._loop = self.acquired.loop
-        self._ttl = request.ttl.total_seconds()
-        self._duration = request.usable_time
         self._tried = tried
         self._releasing = _native.allocate_lock()
         """The first call of `release` takes it. Two threads may end their entries at once."""
+
+    def set_request(self, request: Request) -> None:
+        """Set the request, which determines the length of the lease. There must be no grant yet."""
+        self.request = request
+        self._ttl = request.ttl.total_seconds()
+        self._duration = request.usable_time
 
     # The state.
 
@@ -303,6 +310,8 @@ class Lease:
 
         tried = DirectTry(resume)
         renewal_was_deferred = self._tried is not None and self._loop.withdraw(self._start_renewal)
+        if self.detaches:
+            return self._detach_in_background()
         if renewal_was_deferred and blocking:
             self._release_directly(tried)
         if not self._release_confirmed:
@@ -348,6 +357,39 @@ class Lease:
         finally:
             self._free_permits()
 
+    def _detach_in_background(self) -> Promise[bool]:
+        detached = _io_thread.clean_up(self._detach, _timeouts.RELEASE_PATIENCE)
+        detached.subscribe(lambda: self.session.blocks.pop(self, None))
+        return detached
+
+    async def _detach(self) -> None:
+        self._stop_renewal()
+        try:
+            if not self.lost:
+                await self._renew_last()
+        except RenewalRejected as error:
+            self._warn_of_expiry(error)
+        except NotHeld as error:
+            self.lose(error)
+        except Exception as error:
+            self._warn_of_expiry(error)
+        finally:
+            self._free_permits()
+
+    async def _renew_last(self) -> None:
+        """Give the next step a full TTL in which to resume the lock."""
+        assert self.grant
+        hold = await self.session.backend.renew(self.request.name, self.hold.token, _timeouts.LAST_RENEWAL_TIME)
+        if _creation.differs(self.hold.created_at, hold.created_at):
+            self.lose_as_replaced()
+            return
+        self.grant = replace(self.grant, hold=replace(hold, terms=self.request.terms))
+        if hold.cutoff and hold.cutoff.reason is CutoffReason.REVOKED:
+            self._warn_of_expiry(describe_cutoff(hold.cutoff.reason))
+
+    def _warn_of_expiry(self, cause: object) -> None:
+        _log.log(logging.WARNING, "%r may not last until it is resumed: %s", self.request.name, cause)
+
     def abandon(self) -> Promise[bool]:
         """Cancel the acquire, or undo it if it has succeeded, so that no minimum hold time applies."""
         self._released = True
@@ -361,7 +403,7 @@ class Lease:
     async def _abandon(self) -> None:
         await self.acquired
         self._stop_renewal()
-        if self.grant:
+        if self.grant and not self.detaches:
             await self.session.undo(self.request, self.grant.attempt)
             self._free_permits()
         elif self._tried and self._tried.attempt:

@@ -96,6 +96,8 @@ RESIGN_PATIENCE = 20.0
 # Cleanup. A caller waits for the "patience", and the work then continues in the background.
 
 RELEASE_PATIENCE = 5.0
+LAST_RENEWAL_TIME = RELEASE_PATIENCE - RESPONSE_TIME
+"""The time limit of the renewal with which a lock is detached. It ends while its caller still waits."""
 LAPSED_PATIENCE = 1.0
 """For the release of a lease that has lapsed."""
 OUTAGE_PATIENCE = 0.25

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import lru_cache
 from typing import Any
@@ -16,6 +17,7 @@ from semanode._errors import InvalidRequest
 from semanode._history import EndCause, History, HistoryGap, HistoryRecord, HistorySummary, Query, Ranking, Usage
 from semanode._model import (
     EXCLUSIVE,
+    UNKNOWN_PERMITS,
     Change,
     ClusterStatus,
     Cutoff,
@@ -40,7 +42,20 @@ MAX_UNDER_BYTES = 4096
 
 _TERMS_FIELDS = frozenset(("permits", "weight", "shared", "atLeast", "atMost", "also"))
 _PLAIN_GRANT_FIELDS = frozenset(
-    ("status", "name", "owner", "token", "timeout", "expiresAt", "createdAt", "updatedAt", "slots", "fence")
+    (
+        "status",
+        "name",
+        "owner",
+        "token",
+        "timeout",
+        "expiresAt",
+        "createdAt",
+        "updatedAt",
+        "slots",
+        "fence",
+        "permits",
+        "weight",
+    )
 )
 _UNITS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}
 _PART = re.compile(r"([0-9]+(?:\.[0-9]*)?)(h|ms|m|s|us|µs|ns)")
@@ -151,7 +166,8 @@ def to_own_hold(of: dict[str, Any]) -> Hold:
     token = int(of["token"])
     if of["status"] != "ACQUIRED" or token <= 0:
         raise ValueError("the response is not a grant")
-    if not _PLAIN_GRANT_FIELDS.issuperset(of):
+    has_one_permit = of.get("permits", 1) == 1
+    if not has_one_permit or not _PLAIN_GRANT_FIELDS.issuperset(of):
         return to_hold(of)
     # Most grants have only these fields. Every lock waits for this, and positional arguments are faster.
     return Hold(
@@ -166,6 +182,19 @@ def to_own_hold(of: dict[str, Any]) -> Hold:
         of.get("fence", ""),
         EXCLUSIVE,
     )
+
+
+def to_renewed_hold(of: dict[str, Any]) -> Hold:
+    """Read the response to a renewal. An older node omits the mode, of which the slots show all but the permit limit."""
+    hold = to_own_hold(of)
+    if "weight" in of:
+        return hold
+    is_shared = bool(hold.fence) and not hold.slots
+    if is_shared:
+        terms = replace(hold.terms, shared=True)
+    else:
+        terms = replace(hold.terms, permits=UNKNOWN_PERMITS, weight=len(hold.slots) or 1)
+    return replace(hold, terms=terms)
 
 
 def to_outcome(of: dict[str, Any]) -> Outcome:
