@@ -1,4 +1,4 @@
-// The election recipe counts a replica as the leader until its lock's signal aborts. These tests check that this ends
+// An election counts a replica as the leader until its lock's signal aborts. These tests check that this ends
 // before another replica can win, even if nothing notifies the program's thread.
 import assert from "node:assert/strict";
 import { virtual } from "./scripted.js";

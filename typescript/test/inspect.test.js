@@ -99,6 +99,19 @@ describe("Client", { concurrency: true, timeout }, () => {
     await assert.rejects(client.touchToken(name, token), NotHeldError);
   });
 
+  it("touchToken returns how a lock is shared", async () => {
+    for (const [options, expected] of [
+      [{}, [1, 1, false]],
+      [{ permits: 3, weight: 2 }, [3, 2, false]],
+      [{ shared: true }, [undefined, 1, true]],
+    ]) {
+      await client.withLock("sharing", options, async ({ name, token }) => {
+        const { permits, weight, shared } = await client.touchToken(name, token);
+        assert.deepEqual([permits, weight, shared], expected);
+      });
+    }
+  });
+
   it("errors can be serialized as JSON", async () => {
     const { name, token } = await client.lock("json", { ttl: longTTL });
     const error = await client.lock(name, { wait: 0 }).catch((error) => error);

@@ -156,32 +156,38 @@ describe("the installed package", { concurrency: 4 }, () => {
     assert.equal(JSON.parse(report).numPassedTestSuites, 2);
   });
 
-  test("runs the election recipe, which campaigns again after a loss", async () => {
-    const [, recipe] = /^```ts\n(.*?)^```/ms.exec(readFileSync(join(source, "../docs/guides/recipes.md"), "utf8"));
-    const program = `${recipe}
-      import assert from "node:assert/strict";
-      const [client, operator] = [new sema.Client(), new sema.Client()];
-      let token = 0n;
-      async function nextTerm(after: bigint) {
-        while (token <= after || !isLeader()) await setTimeout(20);
-      }
-      const running = campaign(client, (lock) => {
-        token = lock.token;
-        return setTimeout(3_600_000, undefined, { signal: lock.signal });
-      });
-      assert.equal(isLeader(), false);
-      await nextTerm(0n);
-      await operator.releaseToken("billing/leader", token);
-      const rival = await operator.lock("billing/leader", { ttl: 3_600_000 });
-      while (isLeader()) await setTimeout(20);
-      await rival.release();
-      await nextTerm(rival.token);
-      await client.close();
-      await running;
-      assert.equal(isLeader(), false);
-      await assert.rejects(campaign(operator, () => Promise.reject(new RangeError())), RangeError);`;
-    await compile("election", { "election.mts": program });
+  test("runs the election example, which leads again after a failure of its work and after a loss", async () => {
+    const example = examples.find((text) => text.includes("client.campaign"));
+    // The example's work is its call of console.log.
+    const program = `import assert from "node:assert/strict";
+      const warnings = [];
+      process.on("warning", ({ name, message }) => warnings.push(name + ": " + message));
+      const terms = [
+        () => { throw new Error("database down"); },
+        (token) => client.revoke("billing/leader", token),
+        () => process.kill(process.pid, "SIGTERM"),
+      ];
+      let lastToken = 0n;
+      console.log = (line) => {
+        const token = BigInt(line.split(" ").at(-1));
+        if (token === lastToken) return;
+        lastToken = token;
+        terms.shift()(token);
+      };
+      ${example}
+      assert.equal(terms.length, 0);
+      assert.match(warnings.join(), /SemaWarning: .*database down.*SemaWarning: .*was revoked/);
+      assert.equal((await client.get("billing/leader")).holding, 0);`;
+    writeFileSync(join(project, "election.mjs"), program);
     await runProgram("election.mjs");
+  });
+
+  test("survives the failure of a campaign that the program does not observe", async () => {
+    const program = `${clientSetup}
+      process.on("warning", ({ message }) => console.log(message));
+      client.campaign("", () => {});`;
+    writeFileSync(join(project, "unobserved.mjs"), program);
+    assert.match(await runProgram("unobserved.mjs"), /the campaign has ended/);
   });
 
   test("supports await using and strict types in both module systems", { skip: !Symbol.asyncDispose }, async () => {
@@ -195,6 +201,10 @@ import { startNode } from "semanode/testing";
         // @ts-expect-error: a token is a bigint
         lock.token satisfies number;
         assert.equal(await node.client().tryLock("job"), null);
+      }
+      {
+        await using election = client.campaign("job", ({ token }) => token satisfies bigint);
+        election.isLeader() satisfies boolean;
       }
       await using again = await node.client().tryLock("job");
       console.log(typeof again?.token);`);

@@ -1,0 +1,82 @@
+// Replaces the worker thread, so that the rest of a client runs in virtual time. Import this module first.
+import { EventEmitter } from "node:events";
+import { syncBuiltinESMExports } from "node:module";
+import threads from "node:worker_threads";
+import { now } from "./virtual.js";
+
+const { CommandWriter } = await import("../dist/esm/channel.js");
+const { leaseTime } = await import("../dist/esm/clock.js");
+const { packError, SemaError } = await import("../dist/esm/errors.js");
+const { Lease } = await import("../dist/esm/lease.js");
+
+export const RELEASE_TIME = 50;
+
+let worker;
+threads.Worker = class extends EventEmitter {
+  constructor() {
+    super();
+    worker = this;
+  }
+  ref() {}
+  unref() {}
+};
+syncBuiltinESMExports();
+
+function post(...messages) {
+  queueMicrotask(() => worker.emit("message", messages));
+}
+
+/** Serves all clients from now on. A lease lasts for one TTL, and ends without a notification. */
+export class FakeThread {
+  /** The results of the next acquires: an error, "queue" or "grant". Further acquires are granted. */
+  script = [];
+  acquires = [];
+  releaseTimes = [];
+
+  constructor() {
+    CommandWriter.prototype.write = ({ cancel, id, operation }) => {
+      if (cancel) this.#cancel(cancel);
+      if (operation) this.#start(id, operation);
+    };
+  }
+
+  get acquireTimes() {
+    return this.acquires.map(({ at }) => at);
+  }
+
+  /** Revokes the latest lock. */
+  revoke() {
+    const { id, lease } = this.acquires.at(-1);
+    lease.cutOff("revoked", 0);
+    post(["cutoff", "", id]);
+  }
+
+  crash() {
+    worker.emit("exit");
+  }
+
+  #start(id, { op, request, time = RELEASE_TIME }) {
+    if (op === "release" || op === "undo") this.releaseTimes.push(now());
+    if (op === "acquire") this.#acquire(id, request);
+    else setTimeout(() => post(["done", true, id]), Math.round(time));
+  }
+
+  #acquire(id, request) {
+    const acquire = { id, request, at: now(), canceled: false };
+    const token = BigInt(this.acquires.push(acquire));
+    const result = this.script.shift() ?? "grant";
+    if (result instanceof Error) post(["failed", packError(result), id]);
+    if (result !== "grant") return;
+    acquire.lease = Lease.until(leaseTime() + request.ttl);
+    const { buffer, byteOffset } = acquire.lease.cells;
+    post(["slab", buffer], ["granted", { token, parts: [request.fields], offset: byteOffset }, id]);
+  }
+
+  /** Ends a wait or a renewal. */
+  #cancel(id) {
+    const acquire = this.acquires.find((acquire) => acquire.id === id);
+    if (!acquire) return;
+    acquire.canceled = true;
+    if (!acquire.lease) post(["failed", packError(new SemaError("canceled")), id]);
+  }
+}
