@@ -4,6 +4,7 @@ import io.github.semanode.internal.proto.Sharing;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
@@ -26,6 +27,7 @@ public final class Hold implements AutoCloseable {
     private final LockOptions options;
     private final Renewer renewer;
     private final Lease lease;
+    private final AtomicBoolean lossLogged = new AtomicBoolean();
     private volatile boolean done;
 
     Hold(Session session, LockOptions options, Renewer renewer) {
@@ -152,7 +154,7 @@ public final class Hold implements AutoCloseable {
         if (!done) {
             return false;
         }
-        Log.warn("the work is done, but " + loss.getMessage());
+        logOnce(loss);
         return true;
     }
 
@@ -175,6 +177,16 @@ public final class Hold implements AutoCloseable {
     /** See {@link Lease#interruptOnStop}. */
     void interruptOnStop(Runnable action) {
         lease.interruptOnStop(action);
+    }
+
+    /** See {@link Lease#interruptOnLoss}. */
+    void interruptOnLoss(Runnable action) {
+        lease.interruptOnLoss(action);
+    }
+
+    /** Logs a loss as soon as the client detects it, for work that may never check its hold. */
+    void logOnLoss() {
+        lease.onLoss(this::logOnce);
     }
 
     /** Notifies the work that it should stop. The lock is still renewed until it is released. */
@@ -229,6 +241,13 @@ public final class Hold implements AutoCloseable {
             throw error;
         }
         return this;
+    }
+
+    private void logOnce(LockLostException loss) {
+        if (lossLogged.compareAndSet(false, true)) {
+            String progress = done ? "the work is done" : "the work may still be running";
+            Log.warn(progress + ", but " + loss.getMessage());
+        }
     }
 
     /** A node omits the slots and the fence of an exclusive name, which are slot 0 and the token. */

@@ -19,8 +19,9 @@ final class Lease implements Watchdog.Dependent {
     private final String lockName;
     private final Clock clock;
     private final Executor callbacks;
-    private final List<Consumer<Loss>> listeners = new ArrayList<>(0);
-    /** Interrupts the block that runs under the lock, if there is one. */
+    private final List<Consumer<Loss>> stopListeners = new ArrayList<>(0);
+    private final List<Consumer<Loss>> lossListeners = new ArrayList<>(0);
+    /** Interrupts the thread that works under the lock, if there is one. */
     private volatile @Nullable Runnable interrupt;
 
     private long deadline;
@@ -91,20 +92,32 @@ final class Lease implements Watchdog.Dependent {
 
     /** Calls the listener once there is a reason to stop, unless the lock is released before that. */
     void onStop(Consumer<? super LockLostException> listener) {
-        listen(reason -> listener.accept(exception(reason)));
+        listenForStop(reason -> listener.accept(exception(reason)));
     }
 
     /** Like {@link #onStop}, but also works with a full heap. The action must be idempotent, and must not allocate. */
     void interruptOnStop(Runnable action) {
         interrupt = action;
-        listen(reason -> action.run());
+        listenForStop(reason -> action.run());
+    }
+
+    /** Like {@link #onStop}, but ignores a request to stop. A loss after such a request still calls the listener. */
+    void onLoss(Consumer<? super LockLostException> listener) {
+        listenForLoss(reason -> listener.accept(exception(reason)));
+    }
+
+    /** Like {@link #interruptOnStop}, but ignores a request to stop. */
+    void interruptOnLoss(Runnable action) {
+        interrupt = action;
+        listenForLoss(reason -> action.run());
     }
 
     /** Ends the holder's use of the lock, after which its state no longer changes. It returns false the second time. */
     synchronized boolean release() {
         update();
         if (loss == null) { // otherwise they are due, and the watchdog is about to call any that remain
-            listeners.clear();
+            stopListeners.clear();
+            lossListeners.clear();
         }
         boolean first = !released;
         released = true;
@@ -142,7 +155,7 @@ final class Lease implements Watchdog.Dependent {
     synchronized void requestStop(Loss reason) {
         if (isHeld()) {
             stopRequest = reason;
-            notifyListeners(reason);
+            notifyListeners(stopListeners, reason);
         }
     }
 
@@ -168,12 +181,21 @@ final class Lease implements Watchdog.Dependent {
         lose(CLIENT_FAILED);
     }
 
-    private synchronized void listen(Consumer<Loss> listener) {
+    private synchronized void listenForStop(Consumer<Loss> listener) {
         Loss reason = reasonToStop();
         if (reason != null) {
             call(listener, reason);
         } else if (!released) {
-            listeners.add(listener);
+            stopListeners.add(listener);
+        }
+    }
+
+    private synchronized void listenForLoss(Consumer<Loss> listener) {
+        update();
+        if (loss != null) {
+            call(listener, loss);
+        } else if (!released) {
+            lossListeners.add(listener);
         }
     }
 
@@ -196,12 +218,13 @@ final class Lease implements Watchdog.Dependent {
             loss = reason;
         }
         if (loss != null) {
-            notifyListeners(loss);
+            notifyListeners(stopListeners, loss);
+            notifyListeners(lossListeners, loss);
         }
     }
 
     /** If this runs out of memory, the next call continues with the remaining listeners. */
-    private void notifyListeners(Loss reason) {
+    private void notifyListeners(List<Consumer<Loss>> listeners, Loss reason) {
         while (!listeners.isEmpty()) {
             call(listeners.get(0), reason);
             listeners.remove(0);

@@ -10,17 +10,33 @@ import org.jspecify.annotations.Nullable;
  * A reentrant view of a {@link NamedLock}, owned by the thread that has locked it. Threads of one process queue in the
  * cluster like any other clients.
  *
- * <p>A loss interrupts nothing. Detect it with {@link #hold} or {@link #isHeldByCurrentThread}, or by reentering: for a
- * lost lock, every locking method throws a {@link LockLostException} and leaves the count unchanged. The last {@link
- * #unlock} throws one too.
+ * <p>A loss is logged once, and interrupts nothing without {@link #interruptOnLoss}. Detect it with {@link #hold} or
+ * {@link #isHeldByCurrentThread}, or by reentering: for a lost lock, every locking method throws a {@link
+ * LockLostException} and leaves the count unchanged. The last {@link #unlock} throws one too.
  */
 public final class SemaLock implements Lock {
     private final ThreadHolds holds;
     private final NamedLock lock;
+    private final boolean interruptsOnLoss;
 
-    SemaLock(NamedLock lock) {
+    SemaLock(NamedLock lock, boolean interruptsOnLoss) {
         this.holds = lock.threadHolds();
         this.lock = lock;
+        this.interruptsOnLoss = interruptsOnLoss;
+    }
+
+    /**
+     * Returns a view that interrupts its thread when the lock is lost, is revoked or reaches its maximum hold time. Use
+     * it for code that takes a {@link Lock} and so cannot check the hold. This view does not change. If a thread
+     * reenters, the view that acquired the lock decides.
+     *
+     * <p>The last {@link #unlock} clears the interrupt, and so does {@link #isHeldByCurrentThread} when it permits the
+     * thread to skip that unlock. {@link Sema#close} does not interrupt the thread while it still renews the lock.
+     *
+     * <p>On a virtual thread, the interrupt closes a socket that is in use, so a JDBC commit can succeed and still throw.
+     */
+    public SemaLock interruptOnLoss() {
+        return new SemaLock(lock, /* interruptsOnLoss= */ true);
     }
 
     /**
@@ -45,6 +61,7 @@ public final class SemaLock implements Lock {
         }
         if (state.count == 1 && !state.unlockOptional) {
             state.unlockOptional = true;
+            endInterruptScope(state); // the thread may never unlock
             removeLater(state);
         }
         return false;
@@ -109,6 +126,7 @@ public final class SemaLock implements Lock {
             state.reads--;
         }
         if (state.count == 0) {
+            endInterruptScope(state);
             holds.remove(state);
             state.hold.close();
         }
@@ -137,6 +155,24 @@ public final class SemaLock implements Lock {
     private void enter(Hold hold) {
         ThreadHolds.Entry state = holds.add(ThreadHolds.Scope.VIEW, hold);
         countRead(state);
+        if (interruptsOnLoss) {
+            beginInterruptScope(state);
+        }
+        hold.logOnLoss(); // last, because a log handler can block the only callback thread
+    }
+
+    private static void beginInterruptScope(ThreadHolds.Entry state) {
+        InterruptScope scope = new InterruptScope();
+        scope.begin();
+        state.interruptScope = scope;
+        state.hold.interruptOnLoss(scope::interrupt);
+    }
+
+    private static void endInterruptScope(ThreadHolds.Entry state) {
+        if (state.interruptScope != null) {
+            state.interruptScope.end();
+            state.interruptScope = null;
+        }
     }
 
     private boolean reenter() {

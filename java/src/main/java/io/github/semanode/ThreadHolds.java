@@ -38,6 +38,9 @@ final class ThreadHolds {
         long reads;
         /** Whether isHeldByCurrentThread has reported a loss while only one unlock was outstanding. */
         boolean unlockOptional;
+        /** Set while a loss interrupts the thread. */
+        @Nullable
+        InterruptScope interruptScope;
 
         private Entry(Scope scope, Hold hold) {
             this.scope = scope;

@@ -34,6 +34,7 @@ final class Threads {
     private final ThreadPoolExecutor connectors = pool("sema-connect", 0, Integer.MAX_VALUE, new SynchronousQueue<>());
     private final AtomicInteger connecting = new AtomicInteger();
     private final ThreadPoolExecutor callbacks = pool("sema-callback", 1, Integer.MAX_VALUE, new SynchronousQueue<>());
+    private final AtomicInteger callingBack = new AtomicInteger();
     /** Starts the threads of callbacks. Thousands can be due at once, which would hold up the I/O thread. */
     private final ThreadPoolExecutor dispatcher = pool("sema-dispatch", 1, 1, new LinkedBlockingQueue<>());
 
@@ -67,13 +68,7 @@ final class Threads {
     /** Runs a blocking step of a connection: a name lookup, reading files, or a TLS handshake. */
     void connect(Runnable task) {
         connecting.incrementAndGet();
-        Runnable counted = () -> {
-            try {
-                task.run();
-            } finally {
-                connecting.decrementAndGet();
-            }
-        };
+        Runnable counted = decrementAfter(task, connecting);
         if (!tryExecute(connectors, counted)) {
             callBack(counted);
         }
@@ -86,7 +81,14 @@ final class Threads {
 
     /** Runs code of the program. Each task has a thread to itself, so it may block. */
     void callBack(Runnable task) {
-        dispatcher.execute(() -> dispatch(task));
+        callingBack.incrementAndGet();
+        Runnable counted = decrementAfter(task, callingBack);
+        dispatcher.execute(() -> dispatch(counted));
+    }
+
+    /** Reports whether a task of {@link #callBack} is unfinished. Tests wait for it before they rule out an effect. */
+    boolean isCallingBack() {
+        return callingBack.get() > 0;
     }
 
     /** Returns a thread on which Netty pools its objects. */
@@ -130,6 +132,16 @@ final class Threads {
                 // The task must still run. The client never interrupts this thread.
             }
         }
+    }
+
+    private static Runnable decrementAfter(Runnable task, AtomicInteger unfinished) {
+        return () -> {
+            try {
+                task.run();
+            } finally {
+                unfinished.decrementAndGet();
+            }
+        };
     }
 
     /** Returns false if the task needs a new thread, and the process cannot start one. */

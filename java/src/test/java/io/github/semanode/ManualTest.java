@@ -17,6 +17,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.Callable;
@@ -37,6 +38,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
 import org.junit.jupiter.api.io.TempDir;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
+import org.springframework.integration.support.locks.LockRegistry;
+import org.springframework.integration.util.CheckedRunnable;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
@@ -131,6 +134,34 @@ final class ManualTest {
     }
 
     @Test
+    @SuppressWarnings({"rawtypes", "unchecked"}) // LockRegistry is not generic in Spring Integration 6
+    void springRegistryReleasesTheLockOfFailedWork() throws Exception {
+        String key = LocalCluster.uniqueName();
+        IOException failure = new IOException("the work failed");
+        CheckedRunnable<IOException> work = () -> {
+            throw failure;
+        };
+        try (AnnotationConfigApplicationContext context = startLeadership(ManualClock.running())) {
+            LockRegistry registry = context.getBean(LockRegistry.class);
+            assertThatThrownBy(() -> registry.executeLocked(key, work)).isSameAs(failure);
+            assertThat(Thread.interrupted()).isFalse();
+            LocalCluster.shared().awaitFree("app/" + key);
+        }
+    }
+
+    @Test
+    void springRegistryInterruptsWorkAtALoss() throws Exception {
+        checkLossInRegistry(() -> {});
+    }
+
+    @Test
+    void springRegistryReportsTheLossIfInterruptedWorkFails() throws Exception {
+        checkLossInRegistry(() -> {
+            throw new IllegalStateException("the cleanup failed");
+        });
+    }
+
+    @Test
     @Tag("databases")
     void jdbcDepositLosesNoUpdateOfPausedHolder() throws Exception {
         Class<?> program = manual.load(manual.find("static void deposit"));
@@ -182,6 +213,40 @@ final class ManualTest {
                     .hasCauseInstanceOf(StaleTokenException.class);
             assertThat(database.balance()).isEqualTo(10);
         }
+    }
+
+    /** Pauses the client of a job and of the leader initiator. The job runs its cleanup after the interrupt. */
+    @SuppressWarnings({"rawtypes", "unchecked"}) // LockRegistry is not generic in Spring Integration 6
+    private static void checkLossInRegistry(Runnable cleanup) throws Exception {
+        String key = LocalCluster.uniqueName();
+        ManualClock clock = ManualClock.running();
+        AtomicBoolean interrupted = new AtomicBoolean();
+        try (AnnotationConfigApplicationContext context = startLeadership(clock)) {
+            LockRegistry registry = context.getBean(LockRegistry.class);
+            Sema sema = context.getBean(Sema.class);
+            CheckedRunnable<RuntimeException> work = () -> {
+                Background.run(() -> clock.skip(sema, Duration.ofSeconds(30)));
+                Background.parkUntilInterrupted();
+                interrupted.set(true);
+                cleanup.run();
+            };
+            assertThatThrownBy(() -> registry.executeLocked(key, work)).isInstanceOf(LockLostException.class);
+            assertThat(interrupted).isTrue();
+            assertThat(Thread.interrupted()).isFalse();
+            Await.until("the candidate is elected again", () -> Manual.output().size() > 1);
+        }
+    }
+
+    /** Starts the manual's registry and leader initiator, and waits for the election. */
+    private static AnnotationConfigApplicationContext startLeadership(ManualClock clock) throws ClassNotFoundException {
+        Manual.clearOutput();
+        AnnotationConfigApplicationContext context = new AnnotationConfigApplicationContext();
+        context.setClassLoader(manual.loader());
+        context.registerBean(Sema.class, () -> Manual.builder().clock(clock).build());
+        context.register(manual.load(manual.find("class Leadership")));
+        context.refresh();
+        Await.until("the candidate is elected", () -> !Manual.output().isEmpty());
+        return context;
     }
 
     /** Adds the beans that Spring Boot would, and a client that does not interrupt a block during the test. */

@@ -52,8 +52,8 @@ class MarkDoneTest extends RealNodeFixture {
     void unlockLogsALoss() {
         SemaLock view = lock.asLock();
         view.lock();
-        pauseClient();
         view.hold().markDone();
+        pauseClient();
         view.unlock();
         assertThat(warnings.await()).hasSize(1);
     }

@@ -64,7 +64,7 @@ class SpringIntegrationTest {
     void executeLockedReportsALoss() {
         ManualClock clock = ManualClock.running();
         try (Sema sema = LocalCluster.shared().builder().clock(clock).build()) {
-            CheckedRunnable<RuntimeException> work = () -> clock.skip(sema, TTL);
+            CheckedRunnable<RuntimeException> work = () -> clock.advance(TTL.toMillis());
             assertThatThrownBy(() -> registry(sema, TTL, Duration.ZERO).executeLocked(key, work))
                     .isInstanceOf(LockLostException.class);
         }
@@ -105,7 +105,8 @@ class SpringIntegrationTest {
     }
 
     private static LockRegistry registry(Sema sema, Duration ttl, Duration windDown) {
-        return key -> sema.lock("app/" + key).ttl(ttl).windDown(windDown).asLock();
+        return key ->
+                sema.lock("app/" + key).ttl(ttl).windDown(windDown).asLock().interruptOnLoss();
     }
 
     /** A candidate with a running initiator. */

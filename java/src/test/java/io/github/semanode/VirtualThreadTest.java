@@ -3,8 +3,13 @@ package io.github.semanode;
 import static io.github.semanode.internal.proto.Call.RequestCase.TOUCH;
 import static io.github.semanode.internal.proto.Call.RequestCase.WAIT;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import java.lang.reflect.Method;
+import java.net.InetAddress;
+import java.net.ServerSocket;
+import java.net.Socket;
+import java.net.SocketException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.ExecutorService;
@@ -46,12 +51,35 @@ class VirtualThreadTest {
             assertThat(waiters.stream().map(Background::resultOf).distinct().count())
                     .isEqualTo(WAITERS);
         }
+
+        @Test
+        void interruptOnLossClosesTheSocketInUse() throws Exception {
+            SemaLock view = lock.asLock().interruptOnLoss();
+            ExecutorService threads = newVirtualThreads();
+            try (ServerSocket server = new ServerSocket(0, 1, InetAddress.getLoopbackAddress());
+                    Socket socket = new Socket(server.getInetAddress(), server.getLocalPort())) {
+                Future<Boolean> leftInterrupted = threads.submit(() -> {
+                    view.lock();
+                    pauseClient();
+                    assertThatThrownBy(() -> socket.getInputStream().read()).isInstanceOf(SocketException.class);
+                    assertThatThrownBy(view::unlock).isInstanceOf(LockLostException.class);
+                    return Thread.interrupted();
+                });
+                threads.shutdown();
+                assertThat(Background.resultOf(leftInterrupted)).isFalse();
+                assertThat(socket.isClosed()).isTrue();
+            }
+        }
     }
 
     /** The sources are compiled for JDK 17, which has no virtual threads. */
-    private static List<Future<Long>> startWaiters(NamedLock lock) throws ReflectiveOperationException {
+    private static ExecutorService newVirtualThreads() throws ReflectiveOperationException {
         Method factory = Executors.class.getMethod("newVirtualThreadPerTaskExecutor");
-        ExecutorService threads = (ExecutorService) factory.invoke(null);
+        return (ExecutorService) factory.invoke(null);
+    }
+
+    private static List<Future<Long>> startWaiters(NamedLock lock) throws ReflectiveOperationException {
+        ExecutorService threads = newVirtualThreads();
         List<Future<Long>> waiters = new ArrayList<>();
         for (int i = 0; i < WAITERS; i++) {
             waiters.add(threads.submit(() -> lock.call(Hold::token)));

@@ -1,0 +1,88 @@
+package io.github.semanode;
+
+import java.util.Objects;
+import java.util.concurrent.locks.ReentrantLock;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The period in which the client may interrupt a thread on behalf of one hold. The interrupt does not outlast it.
+ *
+ * <p>The scopes of a thread can end in any order. Only {@link #interrupt} may be called on another thread.
+ */
+final class InterruptScope {
+    /** The state that the scopes of one thread share, because it has only one interrupt status for all of them. */
+    private static final class Interrupts {
+        final Thread thread = Thread.currentThread();
+        /** Not a monitor, because an interrupt can block while it closes a channel. */
+        final ReentrantLock lock = new ReentrantLock();
+        /** The number of open scopes. Only the thread itself uses it. */
+        int open;
+        /** The number of open scopes that were interrupted. */
+        int pending;
+        /** The thread had been interrupted by the program before the first of them. */
+        boolean byProgram;
+    }
+
+    /** Set while the thread has an open scope of any client. */
+    private static final ThreadLocal<@Nullable Interrupts> INTERRUPTS = new ThreadLocal<>();
+
+    private final Interrupts interrupts = Objects.requireNonNullElseGet(INTERRUPTS.get(), Interrupts::new);
+
+    // Guarded by interrupts.lock.
+    private boolean interrupted;
+    private boolean ended;
+
+    /** Opens the scope. Call it before the thread creates another one. */
+    void begin() {
+        INTERRUPTS.set(interrupts);
+        interrupts.open++;
+    }
+
+    /** Interrupts the thread at most once, and never after {@link #end}. */
+    void interrupt() {
+        interrupts.lock.lock();
+        try {
+            if (ended || interrupted) {
+                return;
+            }
+            if (interrupts.pending == 0) {
+                interrupts.byProgram = interrupts.thread.isInterrupted();
+            }
+            interrupted = true;
+            interrupts.pending++;
+            interrupts.thread.interrupt();
+        } finally {
+            interrupts.lock.unlock();
+        }
+    }
+
+    /** Ends the scope and clears its interrupt, unless the thread has another reason to stop. Call it once. */
+    void end() {
+        interrupts.open--;
+        if (interrupts.open == 0) {
+            INTERRUPTS.remove();
+        }
+        interrupts.lock.lock();
+        try {
+            ended = true;
+            if (interrupted) {
+                withdrawInterrupt();
+            }
+        } finally {
+            interrupts.lock.unlock();
+        }
+    }
+
+    /** Reports whether the scope interrupted its thread. Call it after {@link #end}. */
+    boolean wasInterrupted() {
+        return interrupted;
+    }
+
+    private void withdrawInterrupt() {
+        interrupts.pending--;
+        Thread.interrupted();
+        if (interrupts.pending > 0 || interrupts.byProgram) {
+            Thread.currentThread().interrupt();
+        }
+    }
+}
