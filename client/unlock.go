@@ -12,6 +12,15 @@ import (
 	"github.com/semanode/sema/internal/wire"
 )
 
+// An ending is a way in which a holder gives up a Lock.
+type ending int
+
+const (
+	byUnlock ending = iota
+	byUndo
+	byDetach
+)
+
 // Unlock releases the lock and cancels its Context. It may be called more than once, and returns
 // the same result once the lock is gone.
 //
@@ -31,7 +40,7 @@ import (
 // enough:
 //
 //	defer lock.Unlock(ctx)
-func (l *Lock) Unlock(ctx context.Context) error { return l.end(ctx, false) }
+func (l *Lock) Unlock(ctx context.Context) error { return l.end(ctx, byUnlock) }
 
 // Undo is like Unlock for a lock under which no work has begun. It frees the lock at once, even if
 // AtLeast was set, so that another client can do the work. Undo succeeds if the lock was already lost.
@@ -39,34 +48,61 @@ func (l *Lock) Unlock(ctx context.Context) error { return l.end(ctx, false) }
 // The first call of Unlock or Undo decides how the lock ends, and later calls of either repeat it.
 // A deferred Unlock is therefore harmless after Undo, and Undo cannot shorten the minimum hold time
 // after Unlock.
-func (l *Lock) Undo(ctx context.Context) error { return l.end(ctx, true) }
+//
+// On a lock from [Client.Resume], Undo only stops the renewal, because earlier steps have worked under the lock.
+func (l *Lock) Undo(ctx context.Context) error { return l.end(ctx, byUndo) }
 
-// end implements Unlock and Undo.
-func (l *Lock) end(ctx context.Context, undone bool) error {
-	l.ending.Do(func() { l.undone = undone })
+// end implements Unlock, Undo and Detach.
+func (l *Lock) end(ctx context.Context, requested ending) error {
+	l.decided.Do(func() { l.ending = requested })
 	l.stopRenewing() // even if the release fails
 	l.marked.Stop()
+	switch {
+	case requested == byDetach && l.ending != byDetach:
+		return fmt.Errorf("detach %q after Unlock or Undo: %w", l.Name(), sema.ErrNotHeld)
+	case requested != byDetach && l.ending == byDetach:
+		return nil
+	case l.ending == byUndo && l.resumed:
+		return nil
+	}
+	return l.finish(ctx)
+}
+
+// finish makes the last request for the lock. If ctx is done first, it continues for a short time.
+func (l *Lock) finish(ctx context.Context) error {
 	began := time.Now()
+	var firstErr error
 	if ctx.Err() == nil {
-		if done, err := l.release(ctx); done || ctx.Err() == nil {
+		done, err := l.tryToFinish(ctx)
+		if done || ctx.Err() == nil {
 			return err
 		}
+		firstErr = err
 	}
 	limit := retry.CleanupTimeout - time.Since(began)
-	if !l.undone { // an undo is useful even after the TTL, because the minimum hold time may be longer
+	if l.ending != byUndo { // an undo is useful even after the TTL, because the minimum hold time may be longer
 		limit = min(limit, time.Until(l.Deadline()))
 	}
 	own, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
-	done, err := l.release(own)
+	done, err := l.tryToFinish(own)
 	if done {
 		return err
+	}
+	// The continuation may have had no time to try a node, and cannot rule out that the first request was applied.
+	if firstErr != nil && errors.Is(err, sema.ErrNoLeader) && !triedNoNode(firstErr) {
+		err = firstErr
 	}
 	return apierror.WithKind(apierror.FromContext(ctx), err)
 }
 
-// release releases or undoes the lock, and retries until ctx is done. It reports whether the lock is gone.
-func (l *Lock) release(ctx context.Context) (done bool, err error) {
+func triedNoNode(err error) bool {
+	var noLeader *NoLeaderError
+	return errors.As(err, &noLeader) && len(noLeader.Endpoints) == 0
+}
+
+// tryToFinish releases, undoes or detaches the lock, and retries until ctx is done. It reports whether the result is final.
+func (l *Lock) tryToFinish(ctx context.Context) (done bool, err error) {
 	if !l.beginUnlock(ctx) {
 		return false, fmt.Errorf("unlock %q: %w", l.Name(), apierror.WithKind(sema.ErrNoLeader, apierror.FromContext(ctx)))
 	}
@@ -74,15 +110,18 @@ func (l *Lock) release(ctx context.Context) (done bool, err error) {
 	if l.unlocked {
 		return true, l.result
 	}
+	if l.ending == byDetach {
+		return l.detach(ctx)
+	}
 	if gone := l.lease.Gone(); gone != nil { // a release could free another client's lock with the same token
 		maybeReleased := l.releaseUnknown && !l.lease.Lost() // the renewal may have arrived after an earlier release
-		if !l.undone && !maybeReleased {
+		if l.ending == byUnlock && !maybeReleased {
 			l.result = fmt.Errorf("%w: %q (token %d) was no longer held at unlock", gone, l.Name(), l.Token())
 		}
 		l.unlocked = true
 		return true, l.result
 	}
-	if l.undone {
+	if l.ending == byUndo {
 		ctx, cancel := context.WithTimeout(ctx, max(l.info.Timeout, retry.CleanupTimeout))
 		defer cancel()
 		if err := l.client.session.UndoAttempt(ctx, l.Name(), l.attempt); err != nil {

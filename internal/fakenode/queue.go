@@ -104,7 +104,7 @@ func (n *Node) notifyGranted(g *fsm.Grant) {
 	}
 	delete(n.waiters, attemptKey(g.Attempt))
 	if w.renewed != nil {
-		n.renewed[g.Info.Token] = w.renewed
+		n.renewed[g.Info.Token] = autorenew.Marks{w.renewed}
 	}
 	w.granted <- g.Info
 }
