@@ -53,7 +53,7 @@ killed. If CMD never starts, the lock is freed at once, even with --at-least.
 Exit codes: CMD's exit code (128+n if signal n terminated it), or one of these
 
   75     not acquired within --wait: no leader, or the lock is busy (see -E)
-  76     the lock was lost, revoked or reached --at-most while CMD ran
+  76     the lock was lost, revoked or reached --at-most, or cannot be resumed
   77     deadlock: an enclosing "semanode lock" holds the same lock
   126    CMD cannot be executed
   127    CMD was not found
@@ -83,6 +83,7 @@ func NewLock() *cobra.Command {
 		"time reserved for stopping the command before the lock expires, 10ms to half the TTL (default a third of the TTL)")
 	cmd.Flags().StringVar(&l.owner, "owner", "", "label that identifies the holder (default USER@HOST:PID)")
 	cmd.Flags().BoolVarP(&l.quiet, "quiet", "q", false, "do not report waiting or a busy lock")
+	cmd.Flags().Uint64Var(&l.token, resumeFlag, 0, "run under the existing grant with this `token`, from \"semanode acquire\", and leave it held")
 	l.conflict.addFlag(cmd, exit.NotAcquired)
 	l.terms = settings.AddTerms(cmd)
 	l.pool.addFlag(cmd)
@@ -98,8 +99,10 @@ func NewLock() *cobra.Command {
 			l.owner = defaultOwner()
 		}
 		l.waitForever = !cmd.Flags().Changed("wait")
-		if !cmd.Flags().Changed("wind-down") {
-			l.windDown = l.ttl / 3
+		l.hasWindDown = cmd.Flags().Changed("wind-down")
+		l.setTTL(l.ttl)
+		if err := l.checkResumeFlags(cmd); err != nil {
+			return err
 		}
 		if err := l.conflict.load(cmd); err != nil {
 			return err
@@ -116,6 +119,8 @@ type lockCmd struct {
 	wait        time.Duration
 	waitForever bool // --wait was not given, so wait is ignored
 	windDown    time.Duration
+	hasWindDown bool   // --wind-down was given
+	token       uint64 // of the grant to resume; 0 without --resume
 	terms       *settings.TermsFlags
 	pool        pool
 	quiet       bool
@@ -126,15 +131,30 @@ type lockCmd struct {
 	warned      atomic.Bool     // the warning that no node responds has been reported
 }
 
+// setTTL also sets the default wind-down.
+func (l *lockCmd) setTTL(ttl time.Duration) {
+	l.ttl = ttl
+	if !l.hasWindDown {
+		l.windDown = ttl / 3
+	}
+}
+
 func (l *lockCmd) validate() error {
-	err := sema.Validate(l.name, l.owner, l.ttl)
+	var waitErr error
 	if l.wait < 0 {
-		err = errors.Join(err, settings.Invalid("wait", l.wait, "0 or more"))
+		waitErr = settings.Invalid("wait", l.wait, "0 or more")
 	}
+	if l.resumes() { // the other settings depend on the grant
+		return errors.Join(sema.ValidateName(l.name), waitErr)
+	}
+	return errors.Join(sema.Validate(l.name, l.owner, l.ttl), waitErr, l.validateWindDown(), l.terms.Validate(l.name))
+}
+
+func (l *lockCmd) validateWindDown() error {
 	if l.windDown < minWindDown || l.windDown > l.ttl/2 {
-		err = errors.Join(err, settings.Invalid("wind-down", l.windDown, "%v to half the TTL of %v", minWindDown, l.ttl))
+		return settings.Invalid("wind-down", l.windDown, "%v to half the TTL of %v", minWindDown, l.ttl)
 	}
-	return errors.Join(err, l.terms.Validate(l.name))
+	return nil
 }
 
 // run looks up the command before it acquires the lock, so that a misspelled name fails at once and not after
@@ -176,10 +196,13 @@ func (l *lockCmd) run(ctx context.Context, r *connect.Flags) error {
 		Files:  []uintptr{0, 1, 2}, // os.Stdin.Fd would set the file to blocking mode for every process that shares it
 	}
 	end, err := cmd.Run(hold, signals)
-	if cmd.Started {
-		end.Lost = l.release(ctx, hold, end)
-	} else {
+	switch {
+	case !cmd.Started:
 		l.undo(ctx, hold)
+	case l.resumes():
+		end.Lost = l.detach(ctx, hold, end)
+	default:
+		end.Lost = l.release(ctx, hold, end)
 	}
 	var by child.Interruption
 	switch {
@@ -224,7 +247,7 @@ func (l *lockCmd) release(ctx context.Context, hold *client.Lock, end child.Outc
 }
 
 // undo frees a lock whose command never started. A release would keep it for the minimum hold time, and the
-// other hosts would skip work that was not done.
+// other hosts would skip work that was not done. A resumed lock stays held.
 func (l *lockCmd) undo(ctx context.Context, hold *client.Lock) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
@@ -297,6 +320,9 @@ func (l *lockCmd) notAcquired(err error) error {
 		}
 		err = fmt.Errorf("%s%w", l.pool.busyPrefix(held.Info), err)
 	}
+	if l.resumes() {
+		return fmt.Errorf("not resumed: %w", err)
+	}
 	if l.wait == 0 {
 		return fmt.Errorf("not acquired: %w", err)
 	}
@@ -306,6 +332,9 @@ func (l *lockCmd) notAcquired(err error) error {
 // acquire waits in the queue, or tries once. Canceling ctx gives up the lock, even after acquire
 // returns.
 func (l *lockCmd) acquire(ctx context.Context, cancel context.CancelCauseFunc, c *client.Client) (*client.Lock, error) {
+	if l.resumes() {
+		return l.resume(ctx, c)
+	}
 	terms := l.terms.Terms()
 	once := l.wait == 0 && !l.waitForever
 	opts := lockOptions(l.owner, l.ttl, l.terms)

@@ -34,6 +34,7 @@ var flagsOnly = []struct{ command, flag, why string }{
 	{"", "keep", "is meant for commands that run repeatedly"},
 	{"", "stale", "gives up a guarantee, so it must be explicit"},
 	{"", "token", "identifies one grant; a leftover value would be wrong"},
+	{"", "resume", "identifies one grant; a leftover value would be wrong"},
 	{"", "also", "names the locks of one request; a nested command would request them again"},
 	{"", "one-of", "names the locks of one request; a nested command would request them again"},
 	{"", "conflict-exit-code", "a nested command would report success without having the lock"},
