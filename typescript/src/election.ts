@@ -3,7 +3,7 @@
 import { inspect } from "node:util";
 import { monotonic } from "./clock.js";
 import type { Dispatcher } from "./dispatcher.js";
-import { DeniedError, InvalidRequestError, messageOf, UnauthenticatedError } from "./errors.js";
+import { DeniedError, InvalidRequestError, LockLostError, messageOf, UnauthenticatedError } from "./errors.js";
 import type { HeldLock } from "./lock.js";
 import { type Locks, stop, type Work } from "./locks.js";
 import { enclosing, runOutsideLocks } from "./nesting.js";
@@ -115,7 +115,8 @@ export class Candidate implements Election {
       await this.#lead.call(undefined, lock);
     } catch (error) {
       // Libraries replace the signal's reason with their own errors, so only the lock shows a loss. Its release reports it.
-      if (!lock.loss()) this.#warnOfFailure(error);
+      const isExpected = lock.loss() !== undefined && isCancellation(error);
+      if (!isExpected) this.#warnOfFailure(error);
     }
   }
 
@@ -135,4 +136,12 @@ export class Candidate implements Election {
   #warn(event: string, detail?: string): void {
     process.emitWarning(`election ${JSON.stringify(this.#name)}: ${event}`, { type: "SemaWarning", detail });
   }
+}
+
+/** Reports whether an error is a common form of an aborted signal. Any other may be a failed cleanup, and is logged. */
+function isCancellation(error: unknown): boolean {
+  if (error instanceof AggregateError) return error.errors.every(isCancellation);
+  const { name, cause }: Partial<Error> = Object(error);
+  if (name === "AbortError" || name === "CanceledError") return true;
+  return error instanceof LockLostError || cause instanceof LockLostError;
 }

@@ -107,11 +107,16 @@ scenario("close renews the lock until lead has ended, and waits for the release"
 });
 
 for (const target of ["election", "client"]) {
-  for (const [state, result, lead] of [
+  for (const [state, result, lead, ...expected] of [
     ["waiting", "queue", assert.fail],
     ["pausing", "grant", () => {}],
     ["leading", "grant", stopsAfter(0)],
-    ["leading, and whose cleanup fails", "grant", stopsAfter(0, new Error("cleanup"))],
+    [
+      "leading, and whose cleanup fails",
+      "grant",
+      stopsAfter(0, new Error("cleanup")),
+      `election "leader": the leader's function has failed: cleanup`,
+    ],
   ]) {
     scenario(`closing the ${target} ends a candidate that is ${state}`, async ({ client, thread, warnings }) => {
       thread.script = [result];
@@ -122,7 +127,7 @@ for (const target of ["election", "client"]) {
       assert.ok(now() <= 100 + 2 * RELEASE_TIME);
       assert.deepEqual(thread.acquireTimes, [0]);
       assert.equal(thread.acquires[0].canceled, true);
-      assert.deepEqual(warnings, []);
+      assert.deepEqual(warnings, expected);
     });
   }
 
