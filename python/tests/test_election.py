@@ -99,6 +99,21 @@ async def test_candidate_is_elected_again_after_its_work_has_stopped(work, end):
     assert (await fake.client().get("a")).free
 
 
+@pytest.mark.parametrize("end", [FakeCluster.lose, FakeCluster.revoke])
+async def test_task_is_cancelled_when_its_term_ends(end):
+    fake = FakeCluster()
+    work = Work("task")
+    tasks = []
+    work.on_start = lambda lock: tasks.append(asyncio.current_task())
+    election = fake.client().campaign("a", work.lead).start()
+    await work.term(1)
+    end(fake, "a")
+    assert not election.is_leader()
+    await asyncio.sleep(0)
+    assert tasks[0].cancelling() == 1
+    await election.close()
+
+
 @pytest.mark.parametrize("kind", [ConnectionError, semanode.Denied, semanode.LockLost, asyncio.CancelledError])
 async def test_error_of_lead_is_logged_and_campaign_continues(client, work, kind, caplog, name):
     work.on_start = partial(fail, kind("the work failed"))
