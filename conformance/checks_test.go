@@ -63,7 +63,8 @@ func (s *scene) history(name string) history.History {
 		parts := a.Parts()
 		parts[0].Name = a.heldName()
 		i := slices.IndexFunc(parts, func(p protocol.Part) bool { return name == "" || p.Name == name })
-		if i < 0 {
+		sharesGrant := a.Resume != 0
+		if i < 0 || sharesGrant {
 			continue
 		}
 		part := parts[i]

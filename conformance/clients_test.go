@@ -32,6 +32,7 @@ type options struct {
 	owner   string // the acquisition's ID if empty
 	object  string
 	block   protocol.Block
+	resume  uint64
 
 	windDown, checkEvery time.Duration
 }
@@ -102,6 +103,7 @@ func (c *client) acquire(name string, opts options) *acquisition {
 		OneOf:   opts.oneOf,
 		Object:  opts.object,
 		Block:   opts.block,
+		Resume:  opts.resume,
 
 		WindDown:   protocol.ToMicros(opts.windDown),
 		CheckEvery: protocol.ToMicros(opts.checkEvery),

@@ -42,6 +42,7 @@ func guardedBehind(balancers int) nodes.Config {
 // scenarios lists the slowest first, so that the others run while those wait.
 var scenarios = []scenario{
 	{name: "Certificates", run: certificates, requires: features{protocol.FeatureTLS}},
+	{name: "LockAcrossSteps", run: lockAcrossSteps, target: nodes.Leader, requires: features{protocol.FeatureResume}},
 	{name: "SlowRenewals", run: slowRenewals},
 	{name: "FullNode", run: fullNode},
 	{name: "ManyLocks", run: manyLocks, target: nodes.Leader},

@@ -33,14 +33,21 @@ const stallInterval = 250 * time.Millisecond
 
 // measureStalls pings the driver and reads a lock through the leader until the scenario ends.
 func (s *scene) measureStalls() *stallMeter {
+	return s.measureStallsOf(func() {
+		if s.driver.Supports(protocol.FeaturePing) {
+			s.must(s.driver.Ping(s.ctx))
+		}
+		s.lockState("stall-meter")
+	})
+}
+
+// measureStallsOf calls probe until the scenario ends.
+func (s *scene) measureStallsOf(probe func()) *stallMeter {
 	m := &stallMeter{scene: s, last: time.Now()}
 	s.tasks.Go(func() {
 		for {
 			s.sleep(stallInterval)
-			if s.driver.Supports(protocol.FeaturePing) {
-				s.must(s.driver.Ping(s.ctx))
-			}
-			s.lockState("stall-meter")
+			probe()
 			m.record()
 		}
 	})

@@ -23,7 +23,8 @@ const (
 	OpOpen     Op = "open"     // create a client
 	OpCopy     Op = "copy"     // copy a client; requires FeatureCopy
 	OpAcquire  Op = "acquire"  // acquire a lock and enter its block
-	OpRelease  Op = "release"  // leave the block
+	OpCampaign Op = "campaign" // join an election until SIGTERM; requires FeatureCampaign
+	OpRelease  Op = "release"  // leave the block, or make a term fail
 	OpCancel   Op = "cancel"   // interrupt the acquire, or leave the block; requires FeatureCancel
 	OpSlew     Op = "slew"     // change the rate of the client's clock; requires FeatureSlew
 	OpWatch    Op = "watch"    // watch all locks, and close the watch during a read; requires FeatureWatch
@@ -57,6 +58,8 @@ type Command struct {
 
 	OneOf []string `json:"oneOf,omitempty"` // acquire: the members of a pool whose queue is Name; requires FeaturePool
 
+	Resume uint64 `json:"resume,omitempty,string"` // acquire: the token of a lock to resume instead; requires FeatureResume
+
 	Block Block `json:"block,omitempty"` // acquire
 
 	WindDown   Micros `json:"windDown,omitempty"`   // acquire: zero is the client's default; requires FeatureWindDown
@@ -77,6 +80,7 @@ const (
 	BlockBackground Block = "background" // leaves work behind that continues until the client stops it
 	BlockGraceful   Block = "graceful"   // reports EventStopping at a shutdown, and continues until OpRelease
 	BlockReentering Block = "reentering" // first waits for its own lock, until the client reports the deadlock
+	BlockDetaching  Block = "detaching"  // detaches the lock at once; requires FeatureResume
 )
 
 // Part is one name of a multi-lock.
@@ -170,6 +174,8 @@ const (
 	FeatureAccessToken Feature = "access-token" // the access token of the open command
 	FeatureWindDown    Feature = "wind-down"    // the client can report a loss early
 	FeaturePromptLoss  Feature = "prompt-loss"  // after a loss, a block's result does not wait for a slow release
+	FeatureCampaign    Feature = "campaign"     // the campaign command
+	FeatureResume      Feature = "resume"       // a lock can be detached, and resumed by its token
 )
 
 // WarningsEnv is set for a driver that must copy its client's warnings to standard error. Others may do so too.

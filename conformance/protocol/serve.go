@@ -28,13 +28,27 @@ type Watcher interface {
 	Watch() error
 }
 
+// Candidate is a [Client] with [FeatureCampaign].
+type Candidate interface {
+	// Campaign performs an OpCampaign, and returns why it ended. The driver then exits.
+	Campaign(a *Acquisition) error
+}
+
+// Resumer is a [Client] with [FeatureResume].
+type Resumer interface {
+	// Detach replaces Run for a [BlockDetaching].
+	Detach(ctx context.Context, a *Acquisition) Event
+	// Resume replaces Run for a command with a token to resume.
+	Resume(ctx context.Context, a *Acquisition) Event
+}
+
 // ReadTime is how long an OpWatch lets its last read wait before it closes the watch.
 const ReadTime = 100 * time.Millisecond
 
-// Acquisition is an OpAcquire in progress.
+// Acquisition is an OpAcquire or an OpCampaign in progress.
 type Acquisition struct {
 	Command
-	// Leave is closed when the block must end.
+	// Leave is closed when the block must end. In a campaign, it instead has a value for each term that must fail.
 	Leave <-chan struct{}
 	// Member is the name that was acquired. A client with [FeaturePool] sets it before it calls Acquired.
 	Member string
@@ -53,6 +67,11 @@ func (a *Acquisition) Lost() { a.emit(Event{Type: EventLost, ID: a.ID}) }
 // Stopping reports that a [BlockGraceful] was notified of the shutdown.
 func (a *Acquisition) Stopping() { a.emit(Event{Type: EventStopping, ID: a.ID}) }
 
+// TermEnded reports the end of a campaign's term.
+func (a *Acquisition) TermEnded(outcome Outcome, confirmed, at Micros) {
+	a.emit(Event{Type: EventEnded, ID: a.ID, Outcome: outcome, Confirmed: confirmed, At: at})
+}
+
 // Server is the command loop of a driver that is written in Go.
 type Server struct {
 	Features []Feature
@@ -62,7 +81,7 @@ type Server struct {
 	OpenCommand func(open Command) (Client, error)
 }
 
-// Serve executes commands until in ends or a shutdown is complete. If in ends, Serve does not wait for running
+// Serve executes commands until in, a shutdown or a campaign ends. If in ends, Serve does not wait for running
 // acquisitions, because the process exits next.
 func (s Server) Serve(in io.Reader, out io.Writer) error {
 	var mu sync.Mutex
@@ -86,7 +105,7 @@ type loop struct {
 	clients map[string]Client
 	running map[string]controls
 	runs    sync.WaitGroup
-	result  chan error // from execute and from shutdown
+	result  chan error // from execute, and from shutdown or campaign
 }
 
 func (l *loop) execute(in io.Reader) error {
@@ -106,6 +125,8 @@ func (l *loop) execute(in io.Reader) error {
 			l.clients[cmd.Client] = client
 		case OpAcquire:
 			l.running[cmd.ID] = l.start(cmd)
+		case OpCampaign:
+			l.running[cmd.ID] = l.campaign(cmd)
 		case OpRelease:
 			l.running[cmd.ID].leave()
 		case OpCancel:
@@ -145,15 +166,35 @@ func (l *loop) shutdown() (err error) {
 	return err
 }
 
-// controls end a running acquisition. Both functions are idempotent.
+// controls end a running acquisition. Both functions may be called repeatedly.
 type controls struct{ cancel, leave func() }
+
+func (l *loop) campaign(cmd Command) controls {
+	candidate := l.clients[cmd.Client].(Candidate)
+	failures := make(chan struct{}, 1)
+	go func() { l.result <- candidate.Campaign(&Acquisition{Command: cmd, Leave: failures, emit: l.emit}) }()
+	fail := func() {
+		select {
+		case failures <- struct{}{}:
+		default: // a failure is already pending
+		}
+	}
+	return controls{leave: fail}
+}
 
 func (l *loop) start(cmd Command) controls {
 	client := l.clients[cmd.Client]
+	run := client.Run
+	switch {
+	case cmd.Block == BlockDetaching:
+		run = client.(Resumer).Detach
+	case cmd.Resume != 0:
+		run = client.(Resumer).Resume
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	leave := make(chan struct{})
 	l.runs.Go(func() {
-		ended := client.Run(ctx, &Acquisition{Command: cmd, Leave: leave, emit: l.emit})
+		ended := run(ctx, &Acquisition{Command: cmd, Leave: leave, emit: l.emit})
 		ended.Type = EventEnded
 		ended.ID = cmd.ID
 		l.emit(ended)

@@ -78,8 +78,11 @@ func (c cli) args(cmd protocol.Command) []string {
 	args := []string{
 		"lock", cmd.Name, "--quiet=" + strconv.FormatBool(!c.warnings),
 		"--endpoints", strings.Join(c.open.Endpoints, ","),
-		"--owner", cmd.Owner,
-		"--timeout", cmd.TTL.Duration().String(),
+	}
+	if cmd.Resume != 0 {
+		args = append(args, "--resume", strconv.FormatUint(cmd.Resume, 10))
+	} else {
+		args = append(args, "--owner", cmd.Owner, "--timeout", cmd.TTL.Duration().String())
 	}
 	if c.open.CA != "" {
 		args = append(args, "--tls-ca", c.open.CA)

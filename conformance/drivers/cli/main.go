@@ -43,6 +43,13 @@ func main() {
 			return cli{semanode: os.Args[1], self: self, open: open, warnings: os.Getenv(protocol.WarningsEnv) != ""}, nil
 		},
 	}
+	resumes, err := canResume(os.Args[1])
+	if err != nil {
+		log.Fatal(err)
+	}
+	if resumes {
+		server.Features = append(server.Features, protocol.FeatureResume)
+	}
 	if err := server.Serve(os.Stdin, os.Stdout); err != nil {
 		log.Fatal(err)
 	}

@@ -7,6 +7,7 @@ from contextlib import suppress
 
 import semanode
 
+from candidate import Candidate
 from driver import Driver
 from protocol import READ_TIME, Acquisition
 
@@ -27,6 +28,9 @@ class AsyncioDriver(Driver):
     def start(self, acquisition: Acquisition) -> None:
         self._loop.call_soon_threadsafe(self._start, acquisition)
 
+    def campaign(self, candidate: Candidate) -> None:
+        asyncio.run(candidate.run_async())
+
     def release(self, id: str) -> None:
         self._loop.call_soon_threadsafe(lambda: self._leave[id].set())
 
@@ -45,7 +49,8 @@ class AsyncioDriver(Driver):
 
     def _start(self, acquisition: Acquisition) -> None:
         leave = asyncio.Event()
-        task = self._loop.create_task(_run(acquisition, leave))
+        work = _detach(acquisition) if acquisition.block == "detaching" else _run(acquisition, leave)
+        task = self._loop.create_task(work)
         self._leave[acquisition.id] = leave
         self._tasks[acquisition.id] = task
         # A callback also covers a task that is cancelled before its first step.
@@ -70,6 +75,12 @@ async def _run(acquisition: Acquisition, leave: asyncio.Event) -> None:
             acquisition.leaving()
     if background:
         await background
+
+
+async def _detach(acquisition: Acquisition) -> None:
+    await acquisition.lock.acquire_async()
+    acquisition.entered()
+    await acquisition.lock.detach_async()
 
 
 async def _reenter(lock: semanode.Lock) -> None:

@@ -11,6 +11,7 @@ from typing import Any
 import semanode
 
 import clock
+from candidate import Candidate
 from protocol import Acquisition, Command, commands, emit, seconds
 
 
@@ -27,6 +28,10 @@ def _shared_features() -> tuple[str, ...]:
         features.append("pool")
     if hasattr(semanode, "Part"):  # one release added both
         features += ["cutoff", "multi"]
+    if hasattr(semanode.Client, "campaign"):
+        features.append("campaign")
+    if hasattr(semanode.Client, "resume"):
+        features.append("resume")
     return tuple(features)
 
 
@@ -56,6 +61,10 @@ class Driver(abc.ABC):
     def watch(self, client: semanode.Client) -> None:
         """Watch all locks, close the watch during a read, and wait for that read."""
 
+    @abc.abstractmethod
+    def campaign(self, candidate: Candidate) -> None:
+        """Run a campaign on this thread until SIGTERM."""
+
     def cancel(self, id: str) -> None:
         """Interrupt an acquire or its block. Only drivers with the feature "cancel" implement it."""
         raise NotImplementedError
@@ -76,6 +85,11 @@ class Driver(abc.ABC):
                     acquisition = Acquisition(command, self._lock(command))
                     self._acquisitions.append(acquisition)
                     self.start(acquisition)
+                case "campaign":
+                    candidate = Candidate(command, self._clients[command["client"]])
+                    threading.Thread(target=self._serve_campaign, args=(candidate,), daemon=True).start()
+                    self.campaign(candidate)
+                    return
                 case "release":
                     self.release(command["id"])
                 case "cancel":
@@ -92,6 +106,18 @@ class Driver(abc.ABC):
                 case op:
                     raise ValueError(f"unsupported command {op!r}")
 
+    def _serve_campaign(self, candidate: Candidate) -> None:
+        """Execute the remaining commands while a campaign occupies the main thread."""
+        for command in commands():
+            match command["op"]:
+                case "release":
+                    candidate.fail()
+                case "ping":
+                    self.ping()
+                case op:
+                    raise ValueError(f"unsupported command {op!r} during a campaign")
+        os._exit(0)
+
     def _shut_down(self) -> None:
         self.stop_blocks()
         for client in self._clients.values():
@@ -103,6 +129,8 @@ class Driver(abc.ABC):
     def _lock(self, command: Command) -> semanode.Lock:
         """Return a new lock object, or the one that an earlier acquire with the same `object` has used."""
         client = self._clients[command["client"]]
+        if "resume" in command:
+            return client.resume(command["name"], int(command["resume"]))
         lock = client.lock(command["name"], **_lock_options(command))
         if "object" in command:
             return self._shared_locks.setdefault(command["object"], lock)

@@ -93,6 +93,9 @@ class Acquisition:
         )
         self._reported.set()
 
+    def term_ended(self, outcome: str) -> None:
+        emit("ended", id=self.id, outcome=outcome, confirmed=self._confirmed, at=clock.now())
+
     def await_report(self) -> None:
         """Wait until `ended` was sent, unless the block is still running."""
         if self._left:

@@ -6,6 +6,7 @@ from contextlib import suppress
 
 import semanode
 
+from candidate import Candidate
 from driver import Driver
 from protocol import READ_TIME, Acquisition
 
@@ -21,7 +22,13 @@ class ThreadsDriver(Driver):
     def start(self, acquisition: Acquisition) -> None:
         leave = threading.Event()
         self._leave[acquisition.id] = leave
-        threading.Thread(target=self._run, args=(acquisition, leave), daemon=True).start()
+        if acquisition.block == "detaching":
+            threading.Thread(target=_detach, args=(acquisition,), daemon=True).start()
+        else:
+            threading.Thread(target=self._run, args=(acquisition, leave), daemon=True).start()
+
+    def campaign(self, candidate: Candidate) -> None:
+        candidate.run()
 
     def release(self, id: str) -> None:
         self._leave[id].set()
@@ -65,6 +72,17 @@ class ThreadsDriver(Driver):
             if leave.wait(acquisition.interval):
                 break
         leave.wait()
+
+
+def _detach(acquisition: Acquisition) -> None:
+    try:
+        acquisition.lock.acquire()
+        acquisition.entered()
+        acquisition.lock.detach()
+    except Exception as error:
+        acquisition.ended(error)
+    else:
+        acquisition.ended(None)
 
 
 def _reenter(lock: semanode.Lock) -> None:

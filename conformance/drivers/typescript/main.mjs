@@ -44,6 +44,7 @@ const FEATURES = [
   "tls",
   "access-token",
 ];
+if ("campaign" in semanode.Client.prototype) FEATURES.push("campaign"); // an older package lacks it
 /** Milliseconds between two checks of a held lock, by default. */
 const CHECK_INTERVAL = 10;
 /** Milliseconds for which the last read of a watch waits before the watch is closed. */
@@ -242,10 +243,57 @@ class Acquisition {
   }
 }
 
+/** Runs a campaign until SIGTERM, and reports each term to the suite. */
+class Candidate {
+  #mustFail = false;
+
+  /**
+   * @param {Client} client
+   * @param {Acquire} command
+   */
+  async run(client, { id, name, owner, ttl, windDown }) {
+    const options = { owner, ttl: milliseconds(ttl), windDown: milliseconds(windDown) ?? 0 };
+    const election = client.campaign(name, options, (lock) => this.#lead(id, lock, options.windDown / 2));
+    process.once("SIGTERM", () => election.close());
+    await election.done;
+    process.exit(0); // the open standard input would keep the process alive
+  }
+
+  /** Makes the current or the next term throw. */
+  release() {
+    this.#mustFail = true;
+  }
+
+  /**
+   * @param {string} id
+   * @param {Lock} lock
+   * @param {number} cleanupTime in milliseconds
+   */
+  async #lead(id, { token, signal }, cleanupTime) {
+    emit("acquired", { id, token: String(token), at: clock.now() });
+    let confirmed = 0;
+    while (!this.#mustFail) {
+      const now = clock.now(); // read first, so that a delay cannot make a correct client look late
+      if (signal.aborted) {
+        await sleep(cleanupTime);
+        emit("ended", { id, outcome: "canceled", confirmed, at: clock.now() });
+        throw new Error("canceled"); // like libraries that replace the signal's reason
+      }
+      confirmed = now;
+      await sleep(CHECK_INTERVAL);
+    }
+    this.#mustFail = false;
+    emit("ended", { id, outcome: "failed", confirmed, at: clock.now() });
+    throw new Error("the suite made this term fail");
+  }
+}
+
 /** @type {Record<string, { client: Client, options: ClientOptions }>} */
 const clients = {};
 /** @type {Record<string, Acquisition>} */
 const acquisitions = {};
+/** @type {Record<string, Candidate>} */
+const candidates = {};
 
 /**
  * @param {string} id
@@ -282,8 +330,12 @@ for await (const line of createInterface({ input: process.stdin })) {
       acquisitions[command.id] = new Acquisition();
       void acquisitions[command.id].run(clients[command.client].client, command);
       break;
+    case "campaign":
+      candidates[command.id] = new Candidate();
+      void candidates[command.id].run(clients[command.client].client, command);
+      break;
     case "release":
-      acquisitions[command.id].release();
+      (candidates[command.id] ?? acquisitions[command.id]).release();
       break;
     case "cancel":
       acquisitions[command.id].cancel();

@@ -48,7 +48,7 @@ type Driver struct {
 	done     chan struct{}       // closed when the driver's output ends
 	err      error               // why it ended; valid once done is closed
 
-	mayExit atomic.Bool // set by Shutdown
+	mayExit atomic.Bool // set by Shutdown and Terminate
 
 	sendMu  sync.Mutex
 	encoder *json.Encoder
@@ -99,7 +99,7 @@ func (d *Driver) Close() {
 }
 
 // Wait blocks until the driver exits or violates the protocol, and returns the reason. It returns nil if the driver
-// exits after Shutdown.
+// exits after Shutdown or Terminate.
 func (d *Driver) Wait() error {
 	<-d.done
 	return d.err
@@ -112,6 +112,12 @@ func (d *Driver) Exited() <-chan struct{} { return d.done }
 func (d *Driver) Shutdown() error {
 	d.mayExit.Store(true)
 	return d.Send(protocol.Command{Op: protocol.OpShutdown})
+}
+
+// Terminate sends SIGTERM and waits for the driver to exit. Its last events may arrive later.
+func (d *Driver) Terminate(ctx context.Context) error {
+	d.mayExit.Store(true)
+	return d.Stop(ctx)
 }
 
 // Log returns what the driver has written to standard error so far.
@@ -130,7 +136,7 @@ func (d *Driver) Send(cmd protocol.Command) error {
 	return d.encoder.Encode(cmd)
 }
 
-// Acquire sends an acquire command and passes its events to handle, which must not block.
+// Acquire sends an acquire or campaign command and passes its events to handle, which must not block.
 func (d *Driver) Acquire(cmd protocol.Command, handle func(protocol.Event)) error {
 	d.handlers.Store(cmd.ID, handle)
 	return d.Send(cmd)

@@ -112,6 +112,11 @@ func (n *Node) Revoke(ctx context.Context, name string, token uint64, grace time
 	return poll.Until(ctx, func(ctx context.Context) error { return n.call(ctx, "revoke", request, nil) })
 }
 
+// RevokeIfHeld is like Revoke without a grace period, but also succeeds if the lock is no longer held.
+func (n *Node) RevokeIfHeld(ctx context.Context, name string, token uint64) error {
+	return n.end(ctx, "revoke", name, token)
+}
+
 func (n *Node) end(ctx context.Context, path, name string, token uint64) error {
 	return poll.Until(ctx, func(ctx context.Context) error {
 		err := n.call(ctx, path, fields{"name": name, "token": strconv.FormatUint(token, 10)}, nil)

@@ -298,7 +298,7 @@ const (
 	Follower Role = "follower"
 )
 
-// SelectTarget makes a node with the given role the target. Call it before any other use of the cluster.
+// SelectTarget makes a node with the given role the target. It reorders the nodes, so nothing may use the cluster concurrently.
 func (c *Cluster) SelectTarget(ctx context.Context, role Role) error {
 	return poll.Until(ctx, func(ctx context.Context) error {
 		status, err := c.Observer().Status(ctx)

@@ -69,6 +69,11 @@ func (p *Process) Kill() {
 // Terminate sends SIGTERM and waits for the process to exit. If that fails, it kills the process.
 func (p *Process) Terminate(ctx context.Context) error {
 	defer p.Kill()
+	return p.Stop(ctx)
+}
+
+// Stop sends SIGTERM and waits for the process to exit. Its output stays readable until Kill.
+func (p *Process) Stop(ctx context.Context) error {
 	if err := p.signal(syscall.SIGTERM); err != nil {
 		return err
 	}

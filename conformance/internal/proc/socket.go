@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Dialed reports whether the process owns the IPv4 connection between two local ports. It inspects the process's own
+// Dialed reports whether the process owns the connection between two local ports. It inspects the process's own
 // descriptors, because reading /proc/net/tcp takes too long on a machine with many sockets.
 func (p *Process) Dialed(fromPort, toPort int) bool {
 	pid := p.cmd.Process.Pid
@@ -32,9 +32,15 @@ func (p *Process) Dialed(fromPort, toPort int) bool {
 	})
 }
 
-// port returns the port of an IPv4 address, or zero.
+// port returns the port of an IP address, or zero. Java uses IPv6 sockets also for IPv4.
 func port(addr unix.Sockaddr, err error) int {
-	if inet, ok := addr.(*unix.SockaddrInet4); ok && err == nil {
+	if err != nil {
+		return 0
+	}
+	switch inet := addr.(type) {
+	case *unix.SockaddrInet4:
+		return inet.Port
+	case *unix.SockaddrInet6:
 		return inet.Port
 	}
 	return 0

@@ -13,7 +13,7 @@ import java.util.concurrent.locks.LockSupport;
 
 /** Runs one acquire and its block with {@link NamedLock#run}, and reports them to the conformance suite. */
 final class ConformanceAcquisition {
-    private static final Duration CHECK_INTERVAL = Duration.ofMillis(10);
+    static final Duration CHECK_INTERVAL = Duration.ofMillis(10);
 
     private final NamedLock lock;
     private final String id;
@@ -173,7 +173,7 @@ final class ConformanceAcquisition {
     }
 
     /** Returns CLOCK_MONOTONIC in microseconds, which the driver shares with the suite. */
-    private static long now() {
+    static long now() {
         return System.nanoTime() / 1000;
     }
 

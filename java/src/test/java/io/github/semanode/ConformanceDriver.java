@@ -35,6 +35,7 @@ final class ConformanceDriver {
             "blocks",
             "ping",
             "wind-down",
+            "campaign",
             "tls",
             "access-token");
 
@@ -42,6 +43,7 @@ final class ConformanceDriver {
     private final Map<String, Sema> clients = new HashMap<>();
     private final Map<String, NamedLock> sharedLocks = new HashMap<>();
     private final Map<String, ConformanceAcquisition> acquisitions = new HashMap<>();
+    private final Map<String, ConformanceCandidate> candidates = new HashMap<>();
 
     private ConformanceDriver() {}
 
@@ -109,12 +111,29 @@ final class ConformanceDriver {
         switch (text(command, "op")) {
             case "open" -> clients.put(text(command, "client"), open(command));
             case "acquire" -> acquisitions.put(id, ConformanceAcquisition.start(lock(command), command));
-            case "release" -> acquisitions.get(id).release();
+            case "campaign" -> candidates.put(id, campaign(command));
+            case "release" -> release(id);
             case "cancel" -> acquisitions.get(id).cancel();
             case "ping" -> emit(event("pong"));
             case "slew" -> slew(number(command, "ppm"));
             case "shutdown" -> shutDown();
             default -> throw new IllegalArgumentException("unsupported command " + command);
+        }
+    }
+
+    private ConformanceCandidate campaign(JsonObject command) {
+        Sema sema = clients.get(text(command, "client"));
+        Runtime.getRuntime().addShutdownHook(new Thread(sema::close));
+        ConformanceCandidate candidate = new ConformanceCandidate(command);
+        Election unused = newLock(command).campaign(candidate::lead); // closed with its client
+        return candidate;
+    }
+
+    private void release(String id) {
+        if (candidates.containsKey(id)) {
+            candidates.get(id).fail();
+        } else {
+            acquisitions.get(id).release();
         }
     }
 

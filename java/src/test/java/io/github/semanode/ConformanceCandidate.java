@@ -1,0 +1,63 @@
+package io.github.semanode;
+
+import static io.github.semanode.ConformanceAcquisition.CHECK_INTERVAL;
+import static io.github.semanode.ConformanceAcquisition.now;
+import static io.github.semanode.ConformanceDriver.emit;
+import static java.util.concurrent.TimeUnit.NANOSECONDS;
+
+import com.google.gson.JsonObject;
+import java.time.Duration;
+import java.util.concurrent.Semaphore;
+
+/** The task of a campaign, which reports each term to the conformance suite. */
+final class ConformanceCandidate {
+    private final String id;
+    private final Duration cleanupTime;
+    private final Semaphore failures = new Semaphore(0);
+
+    ConformanceCandidate(JsonObject command) {
+        this.id = ConformanceDriver.text(command, "id");
+        this.cleanupTime = ConformanceDriver.duration(command, "windDown").dividedBy(2);
+    }
+
+    /** Makes the current or the next term throw an exception. */
+    void fail() {
+        failures.release();
+    }
+
+    Void lead(Hold hold) throws InterruptedException {
+        JsonObject acquired = event("acquired");
+        acquired.addProperty("token", Long.toString(hold.token()));
+        emit(acquired);
+
+        long confirmed = 0;
+        try {
+            while (!failures.tryAcquire(CHECK_INTERVAL.toNanos(), NANOSECONDS)) {
+                long now = now(); // read first, so that a delay cannot make a correct client look late
+                if (hold.isHeld()) {
+                    confirmed = now;
+                }
+            }
+        } catch (InterruptedException e) {
+            NANOSECONDS.sleep(cleanupTime.toNanos());
+            reportEnd("canceled", confirmed);
+            throw e;
+        }
+        reportEnd("failed", confirmed);
+        throw new IllegalStateException("the suite made this term fail");
+    }
+
+    private void reportEnd(String outcome, long confirmed) {
+        JsonObject ended = event("ended");
+        ended.addProperty("outcome", outcome);
+        ended.addProperty("confirmed", confirmed);
+        emit(ended);
+    }
+
+    private JsonObject event(String type) {
+        JsonObject event = ConformanceDriver.event(type);
+        event.addProperty("id", id);
+        event.addProperty("at", now());
+        return event;
+    }
+}
