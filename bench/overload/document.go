@@ -80,7 +80,7 @@ func (r results) markdown(base string) ([]byte, error) {
 		"Base": base, "Settings": r.Settings, "Results": r,
 		"Sweeps": r.abridged().sweepTable().markdown(), "Holders": r.holderTable().markdown(),
 		"Recoveries": r.recoveryTable().markdown(), "Machine": r.machineTable().markdown(),
-		"Jumps": r.jumpTable().markdown(), "JumpFrom": min(jumpFrom, r.Settings.JumpClients),
+		"Jumps": r.jumpTable().markdown(), "JumpFrom": min(jumpFrom, r.Settings.JumpClients), "Repeated": r.hasRepeatedJump(),
 		"Limits": r.limits(),
 		"Window": recoveryWindow, "Hold": recoveryHold,
 	})

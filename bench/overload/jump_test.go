@@ -217,6 +217,18 @@ func TestJumpTableShowsRunsOnlyIfRepeated(t *testing.T) {
 	}
 }
 
+func TestPageStatesWhetherJumpsWereRepeated(t *testing.T) {
+	for runs, want := range map[int]string{1: "Each row is one run.", 2: "totals of all runs"} {
+		page, err := results{Jumps: []jump{{Runs: make([]jumpRun, runs)}}}.markdown("page")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(string(page), want) {
+			t.Errorf("the page does not contain %q:\n%s", want, page)
+		}
+	}
+}
+
 func TestMedianCountsUnservedRunsAsSlowest(t *testing.T) {
 	served := func(d time.Duration) jumpRun { return jumpRun{Point: point{Settled: &d}} }
 	for want, runs := range map[string][]jumpRun{

@@ -120,8 +120,7 @@ func (r results) jumpTable() table {
 				lossesText(j.scriptLosses(busy.TypeScript)), seconds(j.medianSettled())})
 		}
 	}
-	repeated := slices.ContainsFunc(r.Jumps, func(j jump) bool { return len(j.Runs) > 1 })
-	if repeated {
+	if r.hasRepeatedJump() {
 		return t
 	}
 	header := t[0]
@@ -131,6 +130,10 @@ func (r results) jumpTable() table {
 		t[i] = slices.Delete(row, runs, runs+1)
 	}
 	return t
+}
+
+func (r results) hasRepeatedJump() bool {
+	return slices.ContainsFunc(r.Jumps, func(j jump) bool { return len(j.Runs) > 1 })
 }
 
 // jumpRunTable has a row for each run of a jump.
