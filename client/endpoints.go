@@ -16,8 +16,8 @@ import (
 	"github.com/semanode/sema/internal/wire"
 )
 
-// parseEndpoint returns the host:port for an element of [Config.Endpoints]. Unlike on the command line, an address with
-// a port and no scheme must be complete.
+// parseEndpoint returns the host:port for an element of [Config.Endpoints]. Unlike the CLI, it does not normalize an
+// address that has a port and no scheme, so the host is required.
 func parseEndpoint(text string) (addr string, ok bool) {
 	isURL := strings.Contains(text, "://")
 	hasPort := strings.Contains(text, ":") && !strings.HasSuffix(text, "]")

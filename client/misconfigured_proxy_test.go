@@ -53,7 +53,7 @@ func callNewerMethods(ctx context.Context, c *client.Client) map[string]error {
 	return errs
 }
 
-func TestMisconfiguredProxyIsNotAnOldNode(t *testing.T) {
+func TestProxyErrorsDoNotMatchErrUpgrading(t *testing.T) {
 	const releasedRejection = "gRPC requires HTTP/2: configure the client to offer only h2 in the TLS handshake (ALPN)"
 	for name, tc := range map[string]struct {
 		respond   http.HandlerFunc

@@ -107,7 +107,7 @@ func TestEndpoint(t *testing.T) {
 	}
 }
 
-func TestSecure(t *testing.T) {
+func TestSecureRecognizesTLSSchemes(t *testing.T) {
 	for text, want := range map[string]bool{
 		"https://n1": true, " GRPCS://n1": true, "tls://n1:1": true, "http://n1": false, "n1:443": false, "tls": false,
 	} {

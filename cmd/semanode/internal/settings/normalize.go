@@ -107,5 +107,5 @@ func (s *Sources) checkTLSScheme(flags *pflag.FlagSet) error {
 	if ca := flags.Lookup("tls-ca"); s.tlsAddr == "" || ca == nil || ca.Value.String() != "" {
 		return nil
 	}
-	return fmt.Errorf("invalid endpoints %q: this scheme requires TLS: use it for all endpoints, or set --tls-ca", output.Clip(s.tlsAddr))
+	return fmt.Errorf("the scheme of %q requires TLS: use it for all endpoints, or set --tls-ca", output.Clip(s.tlsAddr))
 }
