@@ -28,8 +28,8 @@ type ResumeOptions struct {
 var errSlowResume = apierror.WithKind(sema.ErrNoLeader, errors.New("the response to the renewal arrived too late for the lock's TTL"))
 
 // Resume checks that the grant with the given token is still held, and renews it in the background. End the step with
-// [Lock.Detach], which leaves the lock held for the next step. [Lock.Unlock] releases it. With access control, the Client
-// must have the identity that acquired the lock.
+// [Lock.Detach], which leaves the lock held for the next step. Defer that call, because the renewal continues after ctx is
+// done. [Lock.Unlock] releases the lock for all steps. With access control, the Client must have the identity that acquired it.
 //
 // Resume never acquires a lock, and releases nothing if it fails. The error matches [sema.ErrLost] if the lock has ended,
 // was revoked or has reached its maximum hold time. An expired lock can be resumed until it is reclaimed.

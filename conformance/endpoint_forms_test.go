@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// endpointForm is an endpoint, and the only server that a client can find.
+// endpointForm is an endpoint, with the server that it must reach.
 type endpointForm struct {
 	name     string
 	endpoint string

@@ -21,7 +21,7 @@ type HostsConfig struct {
 	Hosts       []string // IPv4 addresses in the suite's own network namespace
 	AccessToken string   // for the suite and the clients under test
 	Flags       []string // further flags of every node; see AccessFile
-	// TLS is for the suite's own requests, if Flags enable TLS. Such nodes advertise a closed port, so that no client can
+	// TLS is for the suite's own requests, if Flags enable TLS. Nodes with TLS advertise a closed port, so that no client can
 	// bypass its endpoint.
 	TLS *tls.Config
 }
