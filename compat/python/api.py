@@ -19,7 +19,8 @@ from types import ModuleType
 from typing import Any, TypedDict
 
 PROTOCOL_METHODS = ("__call__", "__enter__", "__exit__", "__aenter__", "__aexit__")
-PRIVATE_CONSTRUCTORS = ("semanode.Lock", "semanode.Election")  # The client creates these.
+# The client creates these.
+PRIVATE_CONSTRUCTORS = ("semanode.Answer", "semanode.Election", "semanode.Lock", "semanode.Stream")
 NEEDS_FRAMEWORK = ("semanode.django",)  # The check runs without installed packages.
 
 

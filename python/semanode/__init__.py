@@ -74,9 +74,11 @@ from semanode._model import (
     Terms,
     Waiter,
 )
+from semanode._runtime._results import Answer, Stream
 from semanode._service import SemaphoreInfo, SemaphoreService, SemaphoreStatusEnu
 
 __all__ = [
+    "Answer",
     "Change",
     "Client",
     "ClusterStatus",
@@ -117,6 +119,7 @@ __all__ = [
     "SemaphoreStatusEnu",
     "StaleToken",
     "Status",
+    "Stream",
     "Terms",
     "Unauthenticated",
     "Unavailable",

@@ -94,7 +94,7 @@ class _Generation:
 
 
 class Attempts:
-    """The attempts of one client in one process. Any thread or signal handler may use it."""
+    """The attempts of one client, or of its copies, in one process. Any thread or signal handler may use it."""
 
     def __init__(self) -> None:
         self._generation = _Generation()

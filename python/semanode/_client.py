@@ -9,7 +9,7 @@ from datetime import timedelta
 from functools import partial
 from typing import Any, Self, TypeVar, cast, get_args
 
-from semanode import _arguments, _decorator, _election, _names, _settings
+from semanode import _arguments, _copies, _decorator, _election, _names, _settings
 from semanode._arguments import Seconds, Time
 from semanode._backend import Backend, Request
 from semanode._blocks import _caller
@@ -26,7 +26,7 @@ from semanode._lock import Lock, Options
 from semanode._model import Change, ClusterStatus, Deadlock, Hold, Part, Semaphore
 from semanode._resume import ResumedLock
 from semanode._runtime import _process
-from semanode._runtime._results import Answer, Stream
+from semanode._runtime._results import Answer, RequiredAnswer, Stream
 from semanode._secret import hide, hide_token
 from semanode._transport._cluster import Cluster
 
@@ -42,11 +42,22 @@ class Client:
     Settings that are not passed come from the environment variables of the `semanode` command, such as
     SEMANODE_ENDPOINTS. A client can be pickled or copied. The copy has the same settings and is a separate caller.
 
-    Every method serves both coroutines and threads:
+    A method that returns an `Answer` only starts its call. A coroutine or a thread must then wait for the result:
 
         semaphore = await client.get("report")
         semaphore = client.get("report").result()
+
+    Args:
+        endpoints: The nodes, as a list or a comma-separated string. The default is 127.0.0.1:7362.
+        ca: The file of the CA that issued the nodes' certificates.
+        cert: The file of a client certificate.
+        key: The file of that certificate's private key.
+        token: An access token, or a function that returns one.
+        token_file: A file with the access token. It takes precedence over `token`.
+        backend: Reserved for `semanode.testing`.
     """
+
+    _is_copy = False
 
     def __init__(
         self,
@@ -59,7 +70,7 @@ class Client:
         token_file: Path | None = None,
         backend: Backend | None = None,
     ) -> None:
-        """Check the settings without connecting. `backend` is reserved for `semanode.testing`."""
+        """Check the settings without connecting."""
         token = hide_token(token)
         token_file = hide(token_file)  # users sometimes pass the token itself
         self._target = backend or _settings.read(endpoints, ca, cert, key, token, token_file)
@@ -67,7 +78,7 @@ class Client:
         self._session()
 
     def __getstate__(self) -> dict[str, Any]:
-        return {**vars(self), "_sessions": {}}
+        return {**vars(self), "_sessions": {}, "_is_copy": True}
 
     def __enter__(self) -> Self:
         return self
@@ -92,7 +103,8 @@ class Client:
         if not isinstance(self._target, _settings.Settings):
             return Session(self._target)
         cluster = Cluster(self._target)
-        return Session(cluster, cluster)
+        attempts = _copies.attempts_for(self._target) if self._is_copy else None
+        return Session(cluster, cluster, attempts)
 
     def lock(
         self,
@@ -115,6 +127,23 @@ class Client:
     ) -> Lock:
         """Return a lock without acquiring it. Durations are seconds or a `timedelta`.
 
+        Args:
+            name: Identifies the lock in the cluster.
+            owner: Describes the holder to other clients. The default is HOST:PID.
+            ttl: How long the lock outlives a holder that has died. The default is 30 seconds.
+            timeout: Another name for `ttl`.
+            wait: The longest wait before `LockHeld` is raised. None waits indefinitely, and 0 does not wait.
+            permits: The permit limit of a counting semaphore.
+            weight: How many permits this holder takes.
+            shared: Acquire a shared (read) lock.
+            at_least: The minimum hold time, which applies even if the lock is released earlier.
+            at_most: The maximum hold time. After it, the work is stopped with `LockRevoked` and renewal ends.
+            also: Further names to acquire together with `name`, all or none. A string is an exclusive `Part`.
+            one_of: Acquire any one of these names, the members of a pool. `name` is then only their FIFO queue.
+            reentrant: Let a thread or task that holds the lock through this client enter it again.
+            wind_down: Report a loss this long before another client can acquire the lock. At most half the TTL.
+            on_lost: Called with the error, in a separate thread, when the lock is lost.
+
         With `wait`, an acquire ends at most 0.5 s late, whatever the cluster does, except that a wait below 0.5 s can
         take 1 s, and `wait=0` retries an unreachable cluster for 10 s. It raises `LockHeld` only if the cluster
         reported the lock as busy. If there was no response, or the process could not send the request in time, it
@@ -135,23 +164,6 @@ class Client:
         - `LockHeld.holder` is a member's holder or the first caller in the queue. It is None if the wait ended just as
           the caller became first.
         - `SelfDeadlock` means that the caller's own locks block the queue or every member.
-
-        Args:
-            name: Identifies the lock in the cluster.
-            owner: Describes the holder to other clients. The default is HOST:PID.
-            ttl: How long the lock outlives a holder that has died. The default is 30 seconds.
-            timeout: Another name for `ttl`.
-            wait: The longest wait before `LockHeld` is raised. None waits indefinitely, and 0 does not wait.
-            permits: The permit limit of a counting semaphore.
-            weight: How many permits this holder takes.
-            shared: Acquire a shared (read) lock.
-            at_least: The minimum hold time, which applies even if the lock is released earlier.
-            at_most: The maximum hold time. After it, the work is stopped with `LockRevoked` and renewal ends.
-            also: Further names to acquire together with `name`, all or none. A string is an exclusive `Part`.
-            one_of: Acquire any one of these names, the members of a pool. `name` is then only their FIFO queue.
-            reentrant: Let a thread or task that holds the lock through this client enter it again.
-            wind_down: Report a loss this long before another client can acquire the lock. At most half the TTL.
-            on_lost: Called with the error, in a separate thread, when the lock is lost.
         """
         name = _arguments.text("name", name)
         owner = _arguments.text("owner", owner or "")
@@ -269,44 +281,54 @@ class Client:
         return Stream(self._session().backend.watch(_arguments.text("prefix", prefix)))
 
     def wait_until_free(self, name: str, *, wait: Seconds | None = None) -> Answer[None]:
-        """Wait until an exclusive acquire would succeed, without acquiring the lock or reclaiming an expired one.
+        """Start waiting until an exclusive acquire would succeed. Await the `Answer`, or call its `result()`.
 
-        Raises `LockHeld` after `wait` seconds. Another client may acquire the lock at any moment after this returns.
+        That raises `LockHeld` after `wait` seconds. The call neither acquires the lock nor reclaims an expired one, so
+        another client may acquire it at any moment.
         """
         name = _arguments.text("name", name)
         deadline = Deadline.after(_arguments.wait("wait", wait))
-        return Answer(partial(_operations.wait_until_free, self._session().backend, name, deadline))
+        call = partial(_operations.wait_until_free, self._session().backend, name, deadline)
+        return RequiredAnswer("wait_until_free", call)
 
     def touch_token(self, name: str, token: int) -> Answer[Hold]:
-        """Renew the lock with this token once, whichever process acquired it, and return it.
+        """Start one renewal of a lock, whichever process acquired it. Await the `Answer`, or call its `result()`.
 
-        Raises `NotHeld` if the lock has ended, in which case the work must stop. After a revocation or the maximum hold
-        time, the error is a `RenewalRejected`: stop, and then release the lock.
+        That returns the lock, or raises `NotHeld` if it has ended, in which case the work must stop. After a revocation
+        or the maximum hold time, the error is a `RenewalRejected`: stop, and then release the lock.
 
-        An older node omits the permit limit, so `terms.permits` is then 0 unless the lock is shared.
+        An older node omits a semaphore's `terms.permits` and `terms.weight`, which are then 1.
         """
         name = _arguments.text("name", name)
         token = _arguments.token(token)
-        return Answer(partial(self._session().backend.renew, name, token))
+        call = partial(_operations.touch_token, self._session().backend, name, token)
+        return RequiredAnswer("touch_token", call)
 
     def release_token(self, name: str, token: int) -> Answer[bool]:
-        """Release the lock with this token, whichever process acquired it. Return False if it had already ended.
+        """Start releasing a lock, whichever process acquired it. Await the `Answer`, or call its `result()`.
 
-        The result is also True if a response was lost and the retry found the lock gone.
+        The result is False if the lock had already ended, but True if a response was lost and the retry found the lock
+        gone. An exiting process waits up to 2 s for the release.
         """
         name = _arguments.text("name", name)
         token = _arguments.token(token)
-        return Answer(partial(_operations.release_token, self._session().backend, name, token))
+        call = partial(_operations.release_token, self._session().backend, name, token)
+        return RequiredAnswer("release_token", call, delays_exit=True)
 
     def force_release(self, name: str, token: int) -> Answer[Hold]:
-        """Release another client's lock by its token, and return it. Raises `NotHeld` if it had already ended.
+        """Start releasing another client's lock by its token. Await the `Answer`, or call its `result()`.
+
+        That returns the lock, or raises `NotHeld` if it had already ended.
 
         The holder may still be working when the next client acquires the lock. `revoke` prevents that.
         """
-        return Answer(partial(self._session().backend.force_release, _arguments.text("name", name), token))
+        call = partial(self._session().backend.force_release, _arguments.text("name", name), token)
+        return RequiredAnswer("force_release", call)
 
     def revoke(self, name: str, token: int, *, grace: Seconds = 0, wait: Seconds | None = 0) -> Answer[Hold]:
-        """Ask a holder to stop, end its renewals after `grace`, and return its lock. This never shortens a lease.
+        """Start revoking a lock. Await the `Answer`, or call its `result()`, which returns the lock.
+
+        The holder is notified that it must stop, and its renewals end after `grace`. This never shortens a lease.
 
         Raises `NotHeld` if the lock had already ended. Unless `wait` is 0, the call then waits until the holder has
         released the lock or its lease has ended, and raises `LockHeld` after `wait` seconds. None has no limit.
@@ -314,7 +336,8 @@ class Client:
         name = _arguments.text("name", name)
         grace = _arguments.duration("grace", grace)
         wait = _arguments.wait("wait", wait)
-        return Answer(partial(_operations.revoke, self._session().backend, name, token, grace, wait))
+        call = partial(_operations.revoke, self._session().backend, name, token, grace, wait)
+        return RequiredAnswer("revoke", call)
 
     def history(
         self,

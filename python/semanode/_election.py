@@ -19,6 +19,7 @@ from semanode._lock import Lock
 from semanode._runtime import _io_thread, _log, _process, _timeouts
 from semanode._runtime._promise import Promise
 from semanode._runtime._results import Answer
+from semanode._runtime._unused import UnusedWarning
 from semanode._term import Term
 
 _OWN_THREAD = (None, None)
@@ -45,6 +46,7 @@ class Election:
         self._task: asyncio.Task[None] | None = None
         self._term: Term | None = None
         self._was_elected = False
+        self._unused = UnusedWarning("an election from Client.campaign never started: enter its block, or call start()")
 
     def __repr__(self) -> str:
         return f"<Election {self._name!r}>"
@@ -67,6 +69,7 @@ class Election:
 
     def start(self) -> Self:
         """Join the election, unless the campaign is running. An `async def lead` runs in the caller's event loop."""
+        self._unused.disarm()
         if self._is_over():
             raise InvalidRequest("the election is closed: call campaign() again", name=self._name)
         if self._process:
@@ -133,6 +136,7 @@ class Election:
         return self._closed.done or self._is_inherited()
 
     def _stop(self) -> None:
+        self._unused.disarm()
         if not self._is_inherited():
             self._closed.resolve(None)
 

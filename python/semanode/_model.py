@@ -67,7 +67,7 @@ class Terms:
     permits: int = 1
     """The permit limit: how many permits all holders together may take.
 
-    It is 0 if it is unknown, because an older node has omitted it for `Client.resume` or `Client.touch_token`.
+    It is 0 if it is unknown, because an older node has omitted it for `Client.resume`.
     """
     weight: int = 1
     """The number of permits that this holder takes."""

@@ -146,7 +146,7 @@ def test_invalid_variable_omits_the_token(variable: str, monkeypatch: pytest.Mon
     assert_omits(TOKEN, raised.value)
 
 
-async def test_invalid_result_of_a_function_omits_the_token() -> None:
+async def test_error_for_invalid_result_of_token_function_omits_the_token() -> None:
     async with ScriptedNode(None) as node, Client(node.address, token=lambda: f"{TOKEN}!") as client:
         with pytest.raises(semanode.InvalidRequest) as raised:
             await client.get("a")

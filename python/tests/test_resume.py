@@ -17,6 +17,7 @@ from support import cut, eventually, on_io_thread, output_of, wait_until
 
 import semanode
 from semanode import Client, InvalidRequest, LockLost, LockRevoked, Terms, fence
+from semanode._leases._nesting import Command
 from semanode._runtime import _timeouts
 from semanode._transport import _wire
 from semanode.testing import FakeCluster
@@ -265,14 +266,35 @@ def test_first_of_several_holders_is_not_exclusive(cluster, name, mode):
         advance_fence(lock)
 
 
-def test_fence_rejects_unknown_mode_from_older_node(client, network, monkeypatch):
+@pytest.fixture
+def older_node(network, monkeypatch):
+    """Renewals omit the permit limit."""
+
     async def renew(*_):
         return _wire.to_renewed_hold(
             {"status": "ACQUIRED", "name": "a", "token": "1", "timeout": "30s", "slots": [0], "fence": "1"}
         )
 
     monkeypatch.setattr(network, "renew", renew)
-    assert client.touch_token("a", 1).result().terms.permits == 0
+
+
+def test_touch_token_reports_exclusive_lock_of_older_node(client, older_node):
+    assert client.touch_token("a", 1).result().terms == Terms()
+
+
+def test_self_deadlock_reports_exclusive_lock_of_older_node(client, network, older_node, monkeypatch):
+    async def get(*_):
+        raise semanode.Denied("no read")
+
+    detached(client)
+    monkeypatch.setattr(network, "get", get)
+    monkeypatch.setattr("semanode._leases._nesting.enclosing_commands", lambda: [Command(name="a", token=1, owner="")])
+    with pytest.raises(semanode.SelfDeadlock) as deadlock:
+        client.lock("a").acquire(timeout=10)
+    assert deadlock.value.holder.terms == Terms()
+
+
+def test_fence_rejects_unknown_mode_from_older_node(client, older_node):
     with client.resume("a", 1) as lock, pytest.raises(InvalidRequest, match="too old"):
         advance_fence(lock)
 

@@ -30,11 +30,11 @@ class Session:
     A method that fails or is cancelled leaves neither a lock nor a queue position behind.
     """
 
-    def __init__(self, backend: Backend, fast_path: FastPath | None = None) -> None:
+    def __init__(self, backend: Backend, fast_path: FastPath | None = None, attempts: Attempts | None = None) -> None:
         self.backend = backend
         self.fast_path = fast_path
         self.default_owner = f"{socket.gethostname()}:{os.getpid()}"
-        self.attempts = Attempts()
+        self.attempts = attempts or Attempts()
         self.first_tries = asyncio.Semaphore(MAX_FIRST_TRIES)
         """Bounds the tries that precede a wait in the cluster's queue."""
         self.nesting = Nesting(backend)

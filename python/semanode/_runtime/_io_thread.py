@@ -139,7 +139,7 @@ def clean_up(work: Callable[[], Awaitable[None]], patience: float) -> Promise[bo
     return cleanup.in_time
 
 
-def complete(work: Callable[[], Awaitable[None]]) -> Promise[None]:
+def complete(work: Callable[[], Awaitable[T]]) -> Job[T]:
     """Like `clean_up`, but return the result of the work, however long that takes."""
     job = Job(work)
     job.loop.cleanups.add(job)

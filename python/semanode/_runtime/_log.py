@@ -40,6 +40,12 @@ class _Backlog:
             finally:
                 self._flushing.release()
 
+    def finish(self) -> None:
+        """Flush, after waiting briefly for a thread that is doing so. The exit would stop that thread."""
+        if self._flushing.acquire(True, _timeouts.EXIT_PATIENCE):
+            self._flushing.release()
+        self.flush()
+
 
 _backlog = _Backlog()
 
@@ -73,4 +79,4 @@ class RateLimit:
 @atexit.register
 def _flush_at_exit() -> None:
     if _backlog.process == _process.current():
-        _backlog.flush()
+        _backlog.finish()

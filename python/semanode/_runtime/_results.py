@@ -6,16 +6,20 @@ import sys
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
 from typing import Any, Generic, TypeVar
 
-from semanode._runtime._io_thread import Job
+from semanode._runtime._io_thread import Job, complete
+from semanode._runtime._unused import UnusedWarning
 
 T = TypeVar("T")
 
 
 class Answer(Generic[T]):
-    """The result of a call in progress. Await it in a coroutine, or call `result()` in a thread."""
+    """The result of a call in progress. Await it in a coroutine, or call `result()` in a thread.
 
-    def __init__(self, call: Callable[[], Awaitable[T]]) -> None:
-        self._job = Job(call).start()
+    It is not a future. For `asyncio.wait`, wrap it with `asyncio.ensure_future`.
+    """
+
+    def __init__(self, call: Callable[[], Awaitable[T]], *, delays_exit: bool = False) -> None:
+        self._job = complete(call) if delays_exit else Job(call).start()
 
     def __await__(self) -> Generator[Any, None, T]:
         self._reject_inherited()
@@ -41,6 +45,32 @@ class Answer(Generic[T]):
     def _reject_inherited(self) -> None:
         if not self._job.done and self._job.inherited:
             raise RuntimeError("this call belongs to the parent process: repeat it after the fork")
+
+
+class RequiredAnswer(Answer[T]):
+    """The result of a method that programs call for its effect. Dropping it unused causes a warning."""
+
+    def __init__(self, method: str, call: Callable[[], Awaitable[T]], *, delays_exit: bool = False) -> None:
+        super().__init__(call, delays_exit=delays_exit)
+        self._unused = UnusedWarning(
+            f"the program did not wait for Client.{method}, which may not have succeeded: await it, or call result()"
+        )
+
+    def __await__(self) -> Generator[Any, None, T]:
+        self._unused.disarm()
+        return super().__await__()
+
+    def result(self) -> T:
+        self._unused.disarm()
+        return super().result()
+
+    @property
+    def _asyncio_future_blocking(self) -> None:
+        """Count `gather` and `wait_for` as uses, even if their task is cancelled before it can call `__await__`.
+
+        They read this attribute through `asyncio.isfuture`, for which None means that the object is not a future.
+        """
+        self._unused.disarm()
 
 
 def _finished(result: T) -> Answer[T]:
