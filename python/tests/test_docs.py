@@ -16,7 +16,7 @@ import pytest
 from nodes import Nodes
 from support import started
 
-from semanode import Client
+from semanode import Client, Lock
 
 CHECKOUT = Path(__file__).parents[2]
 EXPECTED_OUTPUT = {
@@ -158,3 +158,20 @@ def test_quick_starts_name_minimum_version() -> None:
 
 def test_every_expected_program_is_found() -> None:
     assert {heading for heading, _ in programs()} == set(EXPECTED_OUTPUT)
+
+
+def test_reserve_releases_lock_if_cancelled_before_detach(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    class Cancelled(BaseException):
+        pass
+
+    acquire = Lock.acquire
+
+    def acquire_then_cancel(lock: Lock, timeout: float) -> None:
+        assert acquire(lock, timeout=timeout)
+        raise Cancelled
+
+    monkeypatch.setattr(Lock, "acquire", acquire_then_cancel)
+    program = dict(programs())["Locks across steps"].removeprefix(PRELUDE)
+    with pytest.raises(Cancelled):
+        exec(program, {"client": client})
+    assert client.get("staging").result().free
