@@ -24,6 +24,8 @@
     <grpc.version>1.85.1</grpc.version>
     <!-- The version that gRPC uses. Its generated code also runs on protobuf 4. -->
     <protobuf.version>3.25.9</protobuf.version>
+    <!-- The version in the shaded jar. Protobuf 3 needs sun.misc.Unsafe, which the JDK is removing. -->
+    <shaded.protobuf.version>4.36.2</shaded.protobuf.version>
     <hibernate.version>7.4.15.Final</hibernate.version>
     <jspecify.version>1.0.1</jspecify.version>
     <junit.version>6.1.3</junit.version>
@@ -40,6 +42,7 @@
     <generated.sources>${project.build.directory}/generated-sources/protobuf</generated.sources>
     <shaded.jar>${project.build.directory}/semanode-shaded-${project.version}.jar</shaded.jar>
     <shaded.pom>${project.build.directory}/semanode-shaded-${project.version}.pom</shaded.pom>
+    <shaded.libraries>${project.build.directory}/shaded-libraries</shaded.libraries>
     <shaded.package>io.github.semanode.internal.shaded</shaded.package>
   </properties>
 
@@ -138,6 +141,13 @@
       <groupId>org.springframework.integration</groupId>
       <artifactId>spring-integration-core</artifactId>
       <version>${spring-integration.version}</version>
+      <scope>test</scope>
+    </dependency>
+    <!-- For the manual's Reactor example. -->
+    <dependency>
+      <groupId>io.projectreactor</groupId>
+      <artifactId>reactor-core</artifactId>
+      <version>3.9.0</version>
       <scope>test</scope>
     </dependency>
     <!-- A transaction manager for the tests of SemaTransactions. -->
@@ -297,6 +307,24 @@
         </configuration>
       </plugin>
 
+      <plugin>
+        <artifactId>maven-dependency-plugin</artifactId>
+        <version>3.8.1</version>
+        <executions>
+          <execution>
+            <id>copy-shaded-protobuf</id>
+            <phase>prepare-package</phase>
+            <goals>
+              <goal>copy</goal>
+            </goals>
+            <configuration>
+              <artifact>com.google.protobuf:protobuf-java:${shaded.protobuf.version}</artifact>
+              <outputDirectory>${shaded.libraries}</outputDirectory>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
+
       <!--
         The shaded jar is the artifact semanode-shaded. As a classifier, it would share this file, and bring the
         libraries that it exists to hide.
@@ -314,11 +342,14 @@
               <include>com.google.code.gson:gson</include>
               <include>com.google.guava:failureaccess</include>
               <include>com.google.guava:guava</include>
-              <include>com.google.protobuf:protobuf-java</include>
               <include>io.grpc:*</include>
               <include>io.perfmark:perfmark-api</include>
             </includes>
           </artifactSet>
+          <!-- Only the plain artifact keeps protobuf 3. This is a file, because artifactSet cannot select a version. -->
+          <extraJars>
+            <extraJar>${shaded.libraries}/protobuf-java-${shaded.protobuf.version}.jar</extraJar>
+          </extraJars>
           <relocations>
             <relocation>
               <pattern>com.google.</pattern>
@@ -367,6 +398,10 @@
             <transformer implementation="org.apache.maven.plugins.shade.resource.IncludeResourceTransformer">
               <file>${project.basedir}/src/shaded/THIRD-PARTY.txt</file>
               <resource>META-INF/THIRD-PARTY.txt</resource>
+            </transformer>
+            <!-- Omits protobuf's schemas, because filters do not apply to extraJars. -->
+            <transformer implementation="org.apache.maven.plugins.shade.resource.DontIncludeResourceTransformer">
+              <resource>.proto</resource>
             </transformer>
           </transformers>
         </configuration>
@@ -440,6 +475,19 @@
         </executions>
       </plugin>
 
+      <!-- IDEs read the documentation from the sources, which both artifacts share. -->
+      <plugin>
+        <artifactId>maven-source-plugin</artifactId>
+        <version>3.4.0</version>
+        <executions>
+          <execution>
+            <goals>
+              <goal>jar-no-fork</goal>
+            </goals>
+          </execution>
+        </executions>
+      </plugin>
+
       <plugin>
         <artifactId>maven-install-plugin</artifactId>
         <version>3.2.0</version>
@@ -453,6 +501,7 @@
             <configuration>
               <file>${shaded.jar}</file>
               <pomFile>${shaded.pom}</pomFile>
+              <sources>${project.build.directory}/${project.build.finalName}-sources.jar</sources>
             </configuration>
           </execution>
         </executions>
@@ -534,22 +583,11 @@
       </build>
     </profile>
 
-    <!-- Adds the jars of the sources and of the API documentation. -->
+    <!-- Adds the jar of the API documentation. -->
     <profile>
       <id>release</id>
       <build>
         <plugins>
-          <plugin>
-            <artifactId>maven-source-plugin</artifactId>
-            <version>3.4.0</version>
-            <executions>
-              <execution>
-                <goals>
-                  <goal>jar-no-fork</goal>
-                </goals>
-              </execution>
-            </executions>
-          </plugin>
           <plugin>
             <artifactId>maven-javadoc-plugin</artifactId>
             <version>3.12.0</version>
