@@ -24,6 +24,7 @@ public final class Sema implements AutoCloseable {
     private final Sessions sessions;
     private final String owner;
     private final ThreadHolds threadHolds = new ThreadHolds();
+    private final PublisherWarning publisherWarning = new PublisherWarning();
     private final Set<Election> elections = ConcurrentHashMap.newKeySet();
 
     private Sema(Sessions sessions, String owner) {
@@ -36,7 +37,7 @@ public final class Sema implements AutoCloseable {
         return new Builder();
     }
 
-    /** Returns the lock with the given name, which is 1 to 512 bytes of UTF-8 without control characters. */
+    /** Returns a lock without acquiring it. The name is 1 to 512 bytes of UTF-8 without control characters. */
     public NamedLock lock(String name) {
         return new NamedLock(this, defaultOptions(List.of(Claim.exclusive(name))));
     }
@@ -87,6 +88,10 @@ public final class Sema implements AutoCloseable {
 
     ThreadHolds threadHolds() {
         return threadHolds;
+    }
+
+    PublisherWarning publisherWarning() {
+        return publisherWarning;
     }
 
     Set<Election> elections() {

@@ -35,6 +35,7 @@ public final class SemaLock implements Lock {
      *
      * <p>On a virtual thread, the interrupt closes a socket that is in use, so a JDBC commit can succeed and still throw.
      */
+    @CheckReturnValue
     public SemaLock interruptOnLoss() {
         return new SemaLock(lock, /* interruptsOnLoss= */ true);
     }

@@ -69,6 +69,27 @@ class ClassFilesTest {
                 .noneMatch(field -> forbidden.stream().anyMatch(type -> type.isAssignableFrom(field.getType())));
     }
 
+    @Test
+    void exactlyTheMethodsThatReturnACopyHaveCheckReturnValue() throws Exception {
+        List<Method> methods = classes().stream()
+                .flatMap(type -> Stream.of(type.getDeclaredMethods()))
+                .toList();
+        List<Method> copying =
+                methods.stream().filter(ClassFilesTest::returnsCopy).toList();
+        assertThat(methods)
+                .filteredOn(method -> method.isAnnotationPresent(CheckReturnValue.class))
+                .isNotEmpty()
+                .containsExactlyInAnyOrderElementsOf(copying);
+    }
+
+    /** A public instance method that returns its own type returns a copy, except in the mutable builder. */
+    private static boolean returnsCopy(Method method) {
+        Class<?> type = method.getDeclaringClass();
+        boolean isApi = isPublic(type) && Modifier.isPublic(method.getModifiers());
+        boolean isChainable = method.getReturnType() == type && !Modifier.isStatic(method.getModifiers());
+        return isApi && isChainable && type != Sema.Builder.class;
+    }
+
     private static boolean isPublic(Class<?> type) {
         Class<?> outer = type.getEnclosingClass();
         boolean reachable = outer == null || isPublic(outer);

@@ -69,6 +69,7 @@ public final class Manual implements AutoCloseable {
             import org.springframework.stereotype.*;
             import org.springframework.transaction.annotation.*;
             import org.springframework.transaction.support.*;
+            import reactor.core.publisher.*;
             """;
 
     private static final ByteArrayOutputStream PRINTED = new ByteArrayOutputStream();

@@ -25,6 +25,8 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Function;
 import java.util.function.LongUnaryOperator;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -33,6 +35,7 @@ import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.DynamicTest;
+import org.junit.jupiter.api.Nested;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
@@ -50,6 +53,10 @@ import org.springframework.orm.jpa.persistenceunit.PersistenceManagedTypes;
 import org.springframework.orm.jpa.vendor.HibernateJpaVendorAdapter;
 import org.springframework.transaction.annotation.EnableTransactionManagement;
 import org.springframework.transaction.support.TransactionTemplate;
+import reactor.core.Disposable;
+import reactor.core.publisher.Mono;
+import reactor.core.publisher.Sinks;
+import reactor.util.context.Context;
 
 /** Runs the examples of the manual. A comment "prints: TEXT" in an example specifies one line of its output. */
 final class ManualTest {
@@ -95,6 +102,7 @@ final class ManualTest {
                 "class Accounts",
                 "class Jobs",
                 "class Leadership",
+                "Mono<T> withLock",
                 "static void deposit");
         assertThat(declarations)
                 .containsExactlyInAnyOrderElementsOf(tested.map(manual::find).toList());
@@ -358,6 +366,107 @@ final class ManualTest {
         thread.setDaemon(true);
         thread.start();
         return task;
+    }
+
+    @Nested
+    class ReactorExample extends RealNodeFixture {
+        private final Sinks.One<String> outcome = Sinks.one();
+        private final AtomicReference<Hold> granted = new AtomicReference<>();
+
+        @Test
+        void holdsTheLockUntilTheWorkCompletes() throws Exception {
+            Future<String> result = withLock(this::work).toFuture();
+            awaitWork();
+            assertBusy(lock);
+            outcome.tryEmitValue("done").orThrow();
+            assertThat(result).succeedsWithin(Await.LIMIT).isEqualTo("done");
+            cluster.awaitFree(name);
+        }
+
+        @Test
+        void acquiresForEachSubscription() throws Exception {
+            Mono<Long> token = withLock(hold -> Mono.just(hold.token()));
+            Long first = token.block(Await.LIMIT);
+            assertThat(token.block(Await.LIMIT)).isGreaterThan(first);
+        }
+
+        @Test
+        void passesTheContextToTheWork() throws Exception {
+            Mono<String> user = withLock(hold -> Mono.deferContextual(context -> Mono.just(context.get("user"))));
+            assertThat(user.contextWrite(Context.of("user", "ada")).block(Await.LIMIT))
+                    .isEqualTo("ada");
+        }
+
+        @Test
+        void releasesTheLockOfEmptyWork() throws Exception {
+            assertThat(withLock(hold -> Mono.empty()).block(Await.LIMIT)).isNull();
+            cluster.awaitFree(name);
+        }
+
+        @Test
+        void releasesTheLockOfFailedWork() throws Exception {
+            RuntimeException failure = new IllegalStateException("the work failed");
+            Mono<String> signals = withLock(hold -> Mono.error(failure));
+            Mono<String> throwsAtOnce = withLock(hold -> {
+                throw failure;
+            });
+            for (Mono<String> failing : List.of(signals, throwsAtOnce)) {
+                assertThatThrownBy(() -> failing.block(Await.LIMIT)).isSameAs(failure);
+                cluster.awaitFree(name);
+            }
+        }
+
+        @Test
+        void cancellationLeavesTheQueue() throws Exception {
+            try (Hold rival = lock.acquire()) {
+                Disposable subscription = withLock(this::work).subscribe();
+                Await.until("the request is queued", () -> sema.get(name).waiting() == 1);
+                subscription.dispose();
+                Await.until("the queue is empty", () -> sema.get(name).waiting() == 0);
+            }
+            cluster.awaitFree(name);
+            assertThat(granted).hasNullValue();
+        }
+
+        @Test
+        void cancellationNotifiesRunningWorkButKeepsItsLock() throws Exception {
+            Disposable subscription = withLock(this::work).subscribe();
+            awaitWork();
+            AtomicBoolean notified = new AtomicBoolean();
+            granted.get().onLost(loss -> notified.set(true));
+            subscription.dispose();
+            Await.until("the work is notified", notified::get);
+            assertThatThrownBy(granted.get()::check).isInstanceOf(LockLostException.class);
+            assertThat(outcome.currentSubscriberCount()).isOne();
+            assertBusy(lock);
+            outcome.tryEmitEmpty().orThrow();
+            cluster.awaitFree(name);
+        }
+
+        @Test
+        void reportsALossAfterTheWork() throws Exception {
+            Future<String> result = withLock(this::work).toFuture();
+            awaitWork();
+            pauseClient();
+            outcome.tryEmitValue("done").orThrow();
+            assertThatThrownBy(() -> result.get(Await.LIMIT.toSeconds(), SECONDS))
+                    .hasCauseInstanceOf(LockLostException.class);
+        }
+
+        private Mono<String> work(Hold hold) {
+            granted.set(hold);
+            return outcome.asMono();
+        }
+
+        private void awaitWork() {
+            Await.until("the work has started", () -> outcome.currentSubscriberCount() == 1);
+        }
+
+        @SuppressWarnings("unchecked") // the example has the same signature
+        private <T> Mono<T> withLock(Function<Hold, Mono<T>> work) throws Exception {
+            Class<?> example = manual.load(manual.find("Mono<T> withLock"));
+            return (Mono<T>) call(example, null, "withLock", lock, work);
+        }
     }
 
     /** Delays the commit of a connection. */
