@@ -124,8 +124,11 @@ class Lock:
         """Raise `LockLost` if the lock is lost. This reads the clock, so it is correct even right after a pause.
 
         In the thread of `to_thread`, it also raises if an enclosing lock is lost or the waiting task is cancelled.
+
+        If a C call that held the GIL has delayed a renewal, this first pauses for 0.25 s, so that the renewal can run.
         """
         lease = self._entry().lease
+        lease.pause_if_stalled()
         if work := _offload.work_under(lease):
             work.check()
         if lease.lost:

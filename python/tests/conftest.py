@@ -14,6 +14,8 @@ from support import Network
 from virtual import Warnings, recorded_warnings
 
 from semanode import Client
+from semanode._runtime import _io_thread
+from semanode._runtime._stalls import Stalls
 
 
 @pytest.fixture(scope="session")
@@ -68,6 +70,13 @@ def fixed_order(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("semanode._runtime._timeouts.FIRST_PING_AFTER", 3600)
 
 
+@pytest.fixture(autouse=True)
+def _forget_stalls() -> None:
+    """An earlier test that has moved the clock forward and back leaves a stall in the future."""
+    for loop in list(_io_thread._loops.values()):
+        vars(loop.stalls).update(vars(Stalls()))
+
+
 @pytest.fixture
 def network() -> Network:
     return Network()
@@ -90,8 +99,8 @@ def caplog(caplog: pytest.LogCaptureFixture) -> Iterator[pytest.LogCaptureFixtur
     """The log without the delayed warnings that the clients and locks of earlier tests may still cause."""
 
     def is_current(record: logging.LogRecord) -> bool:
-        delayed = "no response from any node", "holder of the same client", "can no longer release it"
-        return not any(text in str(record.msg) for text in delayed)
+        delayed = "no response from any node", "holder of the same client", "can no longer release it", "stalled"
+        return not any(text in record.getMessage() for text in delayed)
 
     caplog.handler.addFilter(is_current)
     yield caplog

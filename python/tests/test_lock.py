@@ -89,6 +89,8 @@ async def test_loss_is_reported_before_real_nodes_grant_again(cluster: Nodes, na
 def test_first_check_after_a_process_pause_raises() -> None:
     """`check` must not depend on the I/O thread, so the child process keeps all other threads from running."""
     script = """
+        import logging
+        logging.disable()  # the stall is also logged
         sys.setswitchinterval(1000)
         with client.lock("a", timeout=1) as lock:
             now = last = time.monotonic()

@@ -45,10 +45,15 @@ class VirtualLoop(Loop):
         def select(timeout: float | None = None) -> Any:
             if not (ready := poll(0)):
                 assert timeout is not None and self._now < MAX_TIME, "the test is stuck"
+                self.stalls.expect_within(timeout)
                 self._now += timeout
             return ready
 
         self.selector.select = select
+
+    def stall(self, seconds: float) -> None:
+        """Let time pass while the loop cannot run."""
+        self._now += seconds
 
     def time(self) -> float:
         return self._now

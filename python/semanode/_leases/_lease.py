@@ -11,7 +11,7 @@ from functools import partial
 from semanode._backend import DirectTry, Request
 from semanode._errors import LockLost, LockRevoked, NotHeld, RenewalRejected, SemaError
 from semanode._leases import _creation, _queue
-from semanode._leases._renewer import Grant, Renewer
+from semanode._leases._renewer import Grant, Renewer, due_time
 from semanode._leases._session import Session
 from semanode._model import Cutoff, CutoffReason, Hold, describe_cutoff
 from semanode._runtime import _clock, _io_thread, _log, _native, _timeouts
@@ -42,6 +42,9 @@ class Lease:
 
     _renewer: Renewer | None = None
     _lapsed = False
+    _stalled_for = 0.0
+    """If stalls of the I/O thread have caused the lapse, their total length since the renewal was due."""
+    _stall_logged = False
     _ended_by: NotHeld | None = None
     """The response which has shown that the cluster no longer has the lock."""
     _cutoff: CutoffReason | None = None
@@ -134,7 +137,22 @@ class Lease:
         if reached_maximum and not self._cutoff:
             self._cutoff = CutoffReason.MAXIMUM
         if now >= end:
+            self._note_stalls(due_time(self.request, self.grant), end)
             self._lapsed = True
+
+    def _note_stalls(self, due: float, end: float) -> None:
+        """Attribute a lapse to stalls if they took most of the time for the renewal."""
+        stalled_for = self._loop.stalls.between(due, end)
+        would_have_renewed = not self._cutoff and not self.inherited and not self._loop.failed.done
+        if would_have_renewed and stalled_for > (end - due) / 2:
+            self._stalled_for = stalled_for
+
+    def pause_if_stalled(self) -> None:
+        """Let the I/O thread catch up if a stall has delayed a renewal. The caller must check the lease afterwards."""
+        assert self.grant
+        due = due_time(self.request, self.grant)
+        if _clock.now() > due and not self.lost and self._loop.can_wait():
+            self._loop.stalls.pause_if_stalled(since=due)
 
     def loss(self) -> LockLost:
         """Return the error for a lost lock."""
@@ -144,7 +162,7 @@ class Lease:
                 text += ", and its lease has ended: another client may hold it now"
             return LockRevoked(text, reason=self._cutoff, name=self.request.name)
         cause = self._cause
-        nodes = cause.nodes if isinstance(cause, SemaError) else ()
+        nodes = cause.nodes if isinstance(cause, SemaError) and not self._stalled_for else ()
         error = LockLost(self._describe_lapse(), name=self.request.name, nodes=nodes)
         error.__cause__ = cause
         return error
@@ -154,6 +172,12 @@ class Lease:
             return "the lock belongs to the parent process"
         if self.replaced:
             return _creation.REPLACED
+        if self._stalled_for:
+            return (
+                f"the lock could not be renewed in time, because the client's thread was stalled for at least "
+                f"{self._stalled_for:.1f} s: C calls held the GIL, or the process was paused. "
+                "Call check() between long calls, or use a longer TTL"
+            )
         if self._ended_by:
             return "the lock expired or was released by force"
         if self._loop.failed.done:
@@ -267,6 +291,9 @@ class Lease:
             self._renewer.is_over = None
         if self._lapsed:
             self._free_permits()
+        if self._stalled_for and not self._stall_logged:  # the holder may never check its lock
+            self._stall_logged = True
+            _log.log(logging.WARNING, "%s", str(self.loss()))
         self.ended.resolve(self._lapsed or self._cutoff is not None)
         self._loop.failed.unsubscribe(self._end_without_loop)
 

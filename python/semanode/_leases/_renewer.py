@@ -137,9 +137,14 @@ class Renewer:
             self.notify()
 
 
+def due_time(request: Request, grant: Grant) -> float:
+    """Return the time of `_clock.now` at which a grant needs a renewal."""
+    return grant.since + request.ttl.total_seconds() / RENEWALS_PER_TTL
+
+
 def is_due(request: Request, grant: Grant) -> bool:
     """Report whether a grant is older than the interval between renewals."""
-    return _clock.now() - grant.since > request.ttl.total_seconds() / RENEWALS_PER_TTL
+    return _clock.now() > due_time(request, grant)
 
 
 async def confirm(backend: Backend, request: Request, grant: Grant, deadline: Deadline) -> Grant:

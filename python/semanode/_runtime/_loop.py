@@ -20,6 +20,7 @@ from semanode._runtime import _clock, _log, _native
 from semanode._runtime._alarms import Alarms
 from semanode._runtime._pacer import Pacer
 from semanode._runtime._promise import Promise
+from semanode._runtime._stalls import Stalls
 from semanode._runtime._timeouts import MEMORY_RETRY, SWEEP_INTERVAL
 
 Function = Callable[[], object]
@@ -36,16 +37,22 @@ The allocator of a free-threaded Python requests address space in much larger bl
 
 
 class _Selector(_native.selectors.DefaultSelector):
-    """Records whether its loop is waiting for a socket or a timer."""
+    """Records whether its loop is waiting for a socket or a timer, and when it could not run."""
 
     sleeping = False
 
+    def __init__(self, stalls: Stalls) -> None:
+        super().__init__()
+        self._stalls = stalls
+
     def select(self, timeout: float | None = None) -> Any:
+        self._stalls.expect_within(timeout)
         self.sleeping = timeout is None or timeout > 0
         try:
             return super().select(timeout)
         finally:
             self.sleeping = False
+            self._stalls.expect_within(0)
 
 
 class Loop(asyncio.SelectorEventLoop):
@@ -56,7 +63,8 @@ class Loop(asyncio.SelectorEventLoop):
     """
 
     def __init__(self) -> None:
-        self.selector = _Selector()
+        self.stalls = Stalls()
+        self.selector = _Selector(self.stalls)
         super().__init__(self.selector)
         self.set_debug(False)
         self.thread_id = 0

@@ -136,6 +136,11 @@ THREAD_RETRY = 0.25
 MEMORY_RETRY = 0.25
 """The pause before the next try to report a failure of the I/O thread."""
 
+MIN_STALL = 0.5
+"""The I/O thread counts as stalled if it runs this much later than it should."""
+STALL_PAUSE = 0.25
+"""How long `Lock.check` then leaves the GIL to that thread, if a renewal is due."""
+
 # Warnings.
 
 FIRST_CONTACT_TIME = SWITCH_TIME
