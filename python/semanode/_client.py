@@ -308,7 +308,7 @@ class Client:
         """Start releasing a lock, whichever process acquired it. Await the `Answer`, or call its `result()`.
 
         The result is False if the lock had already ended, but True if a response was lost and the retry found the lock
-        gone. An exiting process waits up to 2 s for the release.
+        gone. A normal exit waits up to 2 s for the release, but that of a `multiprocessing` worker may not.
         """
         name = _arguments.text("name", name)
         token = _arguments.token(token)

@@ -44,6 +44,29 @@ def test_exit_waits_for_warning_in_progress():
     assert "did not wait" in output_of(script)
 
 
+def test_exit_does_not_wait_for_greenlet_that_is_logging():
+    pytest.importorskip("gevent")
+    script = """
+        import logging, threading
+        from semanode._runtime import _log
+        logging_began = threading.Event()
+        semanode._runtime._timeouts.EXIT_PATIENCE = 3600
+
+        def blocking_filter(record):
+            logging_began.set()
+            time.sleep(3600)
+
+        logging.getLogger("semanode").addFilter(blocking_filter)
+        _log.log(logging.WARNING, "text")
+        threading.Thread(target=_log._backlog.flush, daemon=True).start()
+        logging_began.wait()
+        _log._flush_at_exit()
+        print("flushed", flush=True)
+        os._exit(0)
+    """
+    assert output_of(script, prelude="from gevent import monkey; monkey.patch_all()") == "flushed"
+
+
 def test_correct_program_gets_no_warning():
     script = """
         import contextlib, gc, pickle

@@ -42,7 +42,8 @@ class _Backlog:
 
     def finish(self) -> None:
         """Flush, after waiting briefly for a thread that is doing so. The exit would stop that thread."""
-        if self._flushing.acquire(True, _timeouts.EXIT_PATIENCE):
+        can_wait = not _green.library()  # a greenlet could not continue during the wait
+        if can_wait and self._flushing.acquire(True, _timeouts.EXIT_PATIENCE):
             self._flushing.release()
         self.flush()
 
