@@ -48,6 +48,7 @@ var (
 	inlineCode   = regexp.MustCompile("`(semanode [^`]+)`")
 	callInLine   = regexp.MustCompile(`(?:^|[ (]|(?:^|\s)\./)semanode (.*)`)
 	otherProgram = regexp.MustCompile(`\binstall |\bsystemctl |\bhelm (upgrade|rollback) |\bkubectl .* (scale|create|patch) `) // commands in which "semanode" names a file or an object
+	substitution = regexp.MustCompile(`"\$\([^()]*\)"`)
 	endOfCall    = regexp.MustCompile(` #| ?[|;&)>]|$`)
 )
 
@@ -69,7 +70,8 @@ func TestDocumentedCommandLines(t *testing.T) {
 			if found == nil || strings.HasPrefix(strings.TrimSpace(line), "#") || otherProgram.MatchString(line) {
 				continue
 			}
-			call := found[1][:endOfCall.FindStringIndex(found[1])[0]]
+			call := substitution.ReplaceAllString(found[1], "1")
+			call = call[:endOfCall.FindStringIndex(call)[0]]
 			args := strings.Fields(strings.NewReplacer("…", "", "--token TOKEN", "--token 1", `"$token"`, "1", "''", "").Replace(call))
 			if len(args) == 0 || args[0] == "COMMAND" {
 				continue
