@@ -101,8 +101,8 @@ describe("Client", { concurrency: true, timeout }, () => {
 
   it("touchToken returns how a lock is shared", async () => {
     for (const [options, expected] of [
-      [{}, [1, 1, false]],
-      [{ permits: 3, weight: 2 }, [3, 2, false]],
+      [{}, [1, 1, undefined]],
+      [{ permits: 3, weight: 2 }, [3, 2, undefined]],
       [{ shared: true }, [undefined, 1, true]],
     ]) {
       await client.withLock("sharing", options, async ({ name, token }) => {
