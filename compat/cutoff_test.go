@@ -44,7 +44,7 @@ func TestRevocationStopsReleasedClients(t *testing.T) {
 		for kind, trap := range map[string]string{"lock": "trap 'sleep 1; exit' TERM", "lock-ignoring-SIGTERM": "trap '' TERM"} {
 			add(kind, 76, func(name, file string) []string {
 				return []string{r.program(t), "lock", name, "--endpoints", addr, "--timeout", ttl.String(), "--",
-					"sh", "-c", `exec 9>"$0"; flock -n 9 || exit; ` + trap + "; echo working; sleep 120 & wait", file}
+					"sh", "-c", `exec 9>"$0"; flock -n 9 || exit; ` + trap + "; echo working; sleep 1200 & wait", file}
 			})
 		}
 		add("go", 0, func(name, file string) []string {
