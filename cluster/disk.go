@@ -106,20 +106,6 @@ func (n *Node) writeRecord(record datadir.BootstrapRecord) error {
 	return n.disk.Set(bootstrapKey, data)
 }
 
-// logSlowDisk is called when a disk operation becomes slow and when it finishes. Its output is
-// rate-limited.
-func (n *Node) logSlowDisk(operation string, ended bool) {
-	omitted, ok := n.slowDiskLogs.Allow()
-	switch {
-	case !ok:
-	case ended:
-		n.log.Info("slow disk operation finished", "operation", operation, "linesLeftOut", omitted)
-	default:
-		n.log.Warn("disk is slow", "operation", operation, "takesMoreThan", n.store.SlowAfter().String(),
-			"endsNodeAfter", n.cfg.WatchdogTimeout.String(), "linesLeftOut", omitted)
-	}
-}
-
 // setRecord stores the bootstrap record. If the cluster ID is known, the Raft port accepts that
 // cluster's members from now on.
 func (n *Node) setRecord(record datadir.BootstrapRecord) {

@@ -126,6 +126,7 @@ func TestNotReadyWhileDiskStalls(t *testing.T) {
 			h.awaitLog(line)
 		}
 		resume = stall()
+		time.Sleep(29 * 5 * time.Second) // a cluster of one waits for 30 timeouts
 		awaitProbe(t, health, "/livez", 503, "disk stalled")
 		resume()
 		<-n.Done()

@@ -17,6 +17,8 @@ type lifecycle struct {
 	cancel context.CancelFunc // stops the node's goroutines
 	wg     sync.WaitGroup     // waits for them
 
+	started atomic.Bool // set once all of the node's components exist
+
 	closeOnce   sync.Once
 	closing     chan struct{} // closed when Close or Kill is called
 	stopOnce    sync.Once
@@ -85,6 +87,16 @@ func (n *Node) Err() error {
 		return n.cause
 	default:
 		return nil
+	}
+}
+
+// isRunning reports whether the node has started and has not begun to shut down.
+func (n *Node) isRunning() bool {
+	select {
+	case <-n.stopping:
+		return false
+	default:
+		return n.started.Load()
 	}
 }
 

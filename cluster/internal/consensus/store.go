@@ -27,9 +27,10 @@ const (
 // append keeps a wrong last index. A failure to write the term causes a panic. A leader whose disk
 // hangs keeps its leadership but serves no requests (hashicorp/raft issue 503).
 //
-// Time during which the process is paused does not count toward the timeout. A node that stops closes its
-// connections first, because its heartbeats would prevent an election. While its disk hangs, it forwards
-// requests to any new leader and reports its own pending ones as "outcome unknown".
+// [StoreConfig.KeepWaiting] can extend the timeout, and time during which the process is paused does not
+// count toward it. A node that stops closes its connections first, because its heartbeats would prevent an
+// election. While its disk hangs, it forwards requests to any new leader and reports its own pending ones
+// as "outcome unknown".
 type Store struct {
 	cfg StoreConfig
 	// failed is the error of the first write that failed. Nothing is written after it: a disk that has failed to sync
@@ -49,6 +50,9 @@ type StoreConfig struct {
 	Clock host.Clock
 	// Timeout is how long an operation may take before the node is stopped.
 	Timeout time.Duration
+	// KeepWaiting, if set, is called each time an operation has taken another timeout. While it returns true, the
+	// node is not stopped, for at most maxTimeouts. It may block briefly, and may be called concurrently.
+	KeepWaiting func() bool
 	// SlowWrite is the longest write latency that is acceptable for a leader.
 	SlowWrite time.Duration
 	// Fail stops the node. It must not block, and is called again for later errors.
@@ -70,92 +74,6 @@ var (
 // NewStore returns a store.
 func NewStore(cfg StoreConfig) *Store {
 	return &Store{cfg: cfg, running: make(chan struct{}), health: diskHealth{slowed: make(chan struct{}, 1)}}
-}
-
-// operation is a disk operation in progress. Its duration is counted in ticks of a tenth of the
-// timeout. No ticks occur while the process or machine is suspended, so a pause is not mistaken for a
-// hung disk. Operations and their timers are pooled, because every entry needs one.
-type operation struct {
-	store *Store
-	timer *time.Timer
-
-	mu      sync.Mutex // guards the fields below
-	name    string
-	left    int // ticks until the timeout
-	stopped bool
-	slow    bool // whether Store.slow counts it
-}
-
-// ticksPerTimeout is the number of watchdog ticks in one timeout.
-const ticksPerTimeout = 10
-
-// SlowAfter is how long an operation has to take to count as slow.
-func (s *Store) SlowAfter() time.Duration { return s.cfg.Timeout / ticksPerTimeout }
-
-// SlowOperations returns the number of slow operations in progress.
-func (s *Store) SlowOperations() int { return int(s.slow.Load()) }
-
-// watch starts timing an operation. The caller must call stop when the operation returns.
-func (s *Store) watch(name string) *operation {
-	if op, ok := s.idle.Get().(*operation); ok {
-		op.mu.Lock()
-		defer op.mu.Unlock()
-		op.name = name
-		op.left = ticksPerTimeout
-		op.stopped = false
-		op.timer.Reset(s.SlowAfter())
-		return op
-	}
-	op := &operation{store: s, name: name, left: ticksPerTimeout}
-	op.mu.Lock()
-	defer op.mu.Unlock()
-	op.timer = time.AfterFunc(s.SlowAfter(), op.tick)
-	return op
-}
-
-func (op *operation) tick() {
-	cfg := &op.store.cfg
-	cfg.Clock.Monotonic() // blocks while a simulated machine is paused
-	op.mu.Lock()
-	op.left--
-	timedOut := !op.stopped && op.left <= 0
-	if !op.stopped && op.left > 0 {
-		op.timer.Reset(op.store.SlowAfter())
-	}
-	name := op.name
-	slow := !op.stopped && !op.slow
-	if slow {
-		op.slow = true
-		op.store.slow.Add(1)
-	}
-	op.mu.Unlock()
-	if slow && cfg.OnSlow != nil {
-		cfg.OnSlow(name, false)
-	}
-	if timedOut {
-		cfg.Fail(fmt.Errorf("disk stalled: %s has taken longer than %v: check the disk, then restart the node", name, cfg.Timeout))
-	}
-}
-
-// stop stops timing an operation. If the timer has just fired, the operation is not reused, because the
-// pending tick would count against the next one.
-func (op *operation) stop() {
-	op.mu.Lock()
-	op.stopped = true
-	reusable := op.timer.Stop()
-	name := op.name
-	slow := op.slow
-	if slow {
-		op.slow = false
-		op.store.slow.Add(-1)
-	}
-	op.mu.Unlock()
-	if onSlow := op.store.cfg.OnSlow; slow && onSlow != nil {
-		onSlow(name, true)
-	}
-	if reusable {
-		op.store.idle.Put(op)
-	}
 }
 
 // IsMonotonic makes raft remove the old log when it installs a snapshot. Otherwise the log would keep entries from

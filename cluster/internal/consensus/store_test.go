@@ -110,6 +110,28 @@ func TestPauseIsNotAStall(t *testing.T) {
 	})
 }
 
+// An operation that returns while KeepWaiting runs must not stop the node, nor must the next operation.
+func TestOperationEndsDuringKeepWaiting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = 10 * time.Second
+		keepWaiting := func() bool {
+			time.Sleep(timeout / 2)
+			return false
+		}
+		s := NewStore(StoreConfig{Clock: new(pausableClock), Timeout: timeout, KeepWaiting: keepWaiting,
+			Fail: func(err error) { t.Error(err) }})
+		op := s.watch("a late write")
+		time.Sleep(timeout + timeout/4)
+		op.stop()
+		op = s.watch("the next write")
+		time.Sleep(timeout / 2)
+		op.stop()
+		if n := s.SlowOperations(); n != 0 {
+			t.Errorf("%d operations still count as slow", n)
+		}
+	})
+}
+
 func BenchmarkWatch(b *testing.B) {
 	s := NewStore(StoreConfig{Clock: host.System().Clock, Timeout: time.Minute})
 	b.ReportAllocs()

@@ -1,0 +1,87 @@
+package cluster
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+)
+
+// A node whose disk stalls shuts down, so that the others can continue without it. If they cannot, as when shared
+// storage fails over, a shutdown would only prolong the outage, and the node waits for its disk instead.
+
+// diskStallWarning is also how a node recognizes the stall of another, including one of a different version. Its text
+// must therefore never change.
+const diskStallWarning = "the disk is not responding"
+
+// diskStallWarnings warns while a disk operation is slow. logSlowDisk logs the details.
+func (n *Node) diskStallWarnings() []string {
+	if n.store.SlowOperations() == 0 {
+		return nil
+	}
+	return []string{diskStallWarning + ": check this node's storage"}
+}
+
+// logSlowDisk is called when a disk operation becomes slow and when it finishes. Its output is
+// rate-limited.
+func (n *Node) logSlowDisk(operation string, ended bool) {
+	omitted, ok := n.slowDiskLogs.Allow()
+	switch {
+	case !ok:
+	case ended:
+		n.log.Info("slow disk operation finished", "operation", operation, "linesLeftOut", omitted)
+	default:
+		n.log.Warn("disk is slow", "operation", operation, "takesMoreThan", n.store.SlowAfter().String(),
+			"endsNodeAfter", n.cfg.WatchdogTimeout.String(), "linesLeftOut", omitted)
+	}
+}
+
+// shouldWaitForDisk reports whether the node should keep running although a disk operation has exceeded its timeout.
+// It blocks for at most peerStatusTimeout.
+func (n *Node) shouldWaitForDisk() bool {
+	if !n.isRunning() {
+		return false
+	}
+	voters, working := n.countWorkingVoters()
+	isJoining := voters == 0
+	othersFormMajority := working > voters/2
+	if isJoining || othersFormMajority || !n.isRunning() {
+		return false
+	}
+	n.log.Warn("disk is stalled, waiting for it because the other nodes cannot form a majority",
+		"voters", voters, "workingVoters", working)
+	return true
+}
+
+// countWorkingVoters returns the number of voters, and how many of the other voters have a working disk.
+//
+// A leader counts the voters that it cannot reach as working. They may be able to reach each other, and its heartbeats
+// to one of them would keep them from electing a new leader. A follower prevents no election, so it does not count them.
+func (n *Node) countWorkingVoters() (voters, working int) {
+	ctx, cancel := context.WithTimeout(context.Background(), peerStatusTimeout)
+	defer cancel()
+	leading := n.raft.State() == raft.Leader
+	var count atomic.Int64
+	var wg sync.WaitGroup
+	for _, server := range n.latestMembership().Servers {
+		if server.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		if server.ID == n.serverID() {
+			continue
+		}
+		wg.Go(func() {
+			st, _, err := n.fetchStatus(ctx, peerOf(server))
+			reachable := err == nil && st.Err == ""
+			stalled := strings.Contains(st.Warnings, diskStallWarning)
+			if !stalled && (reachable || leading) {
+				count.Add(1)
+			}
+		})
+	}
+	wg.Wait()
+	return voters, int(count.Load())
+}
