@@ -93,6 +93,9 @@ func (n *Node) DiskRoom() (free, needed uint64) { return n.space.Usage() }
 // LastSnapshot returns the index of the last snapshot.
 func (n *Node) LastSnapshot() string { return n.raft.Stats()["last_snapshot_index"] }
 
+// TakeSnapshot takes a snapshot and compacts the log.
+func (n *Node) TakeSnapshot() error { return n.raft.Snapshot().Error() }
+
 // HandOver transfers leadership without stopping the node.
 func (n *Node) HandOver() { n.resign() }
 

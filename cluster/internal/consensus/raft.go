@@ -106,11 +106,13 @@ func New(c Config) (*Raft, error) {
 	r := &Raft{cfg: c, trans: c.Transport, log: log, machine: &machine{ConfigurationStore: c.Machine,
 		log: log, ownSnapshots: &c.Transport.filter.ownSnapshots, backoff: c.Transport.backoff}}
 	stable := &stableStore{StableStore: c.Store}
-	snapshots := &snapshotStore{SnapshotStore: c.Snapshots, trans: trans}
+	repair := &snapshotRepair{SnapshotStore: c.Snapshots, log: c.Transport.cfg.Logger}
+	snapshots := &snapshotStore{SnapshotStore: repair, trans: trans}
 	if r.Raft, err = raft.NewRaft(c.options(), r.machine, log, stable, snapshots, trans); err != nil {
 		return nil, err
 	}
 	runs = true
+	repair.raft.Store(r.Raft)
 	c.Transport.raft.Store(r.Raft)
 	c.Transport.filter.node.Store(&runningRaft{r.Raft, log, stable, snapshots, r.lostLeader})
 	log.attach(r.Raft)

@@ -75,15 +75,23 @@ func (s *SnapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	return all[:min(len(all), retainedSnapshots)], err
 }
 
-// ReapSnapshots removes the snapshots that are not retained.
+// ReapSnapshots removes the snapshots that are not retained. That includes one with unusable metadata once a newer
+// snapshot has replaced it, because it would keep the node from starting.
 func (s *SnapshotStore) ReapSnapshots() error {
-	all, err := s.listAll()
-	if err != nil || len(all) <= retainedSnapshots {
+	names, _, err := snapshotNames(s.dir)
+	if err != nil {
 		return err
 	}
 	var errs []error
-	for _, old := range all[retainedSnapshots:] {
-		errs = append(errs, removeSnapshot(filepath.Join(s.dir, old.ID)))
+	retained := 0
+	for _, name := range names {
+		_, err := readMetadata(s.dir, name)
+		switch {
+		case err == nil && retained < retainedSnapshots:
+			retained++
+		case retained > 0:
+			errs = append(errs, removeSnapshot(filepath.Join(s.dir, name)))
+		}
 	}
 	return errors.Join(errs...)
 }
