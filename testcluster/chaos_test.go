@@ -27,7 +27,7 @@ var (
 	chaosSeed      = flag.Uint64("seed", 0, "seed from which TestChaos derives all seeds; random if 0")
 	chaosFaults    = flag.String("faults", "", "faults that TestChaos injects, such as kill,isolate; all if empty")
 	chaosWorkloads = flag.String("workloads", "", "workloads that TestChaos runs, such as idle,far; all if empty")
-	chaosProfile   = flag.String("profile", "", `runs of TestChaos: "normal", "dense" (closely spaced faults), "mixed" (random features), "operator" (also clones and reverts), "clock-tokens", "quick", or one by name, such as "five nodes"; if empty, "normal" with SEMA_LONG, -whole, -duration, -workloads or -schedule, and otherwise "quick"`)
+	chaosProfile   = flag.String("profile", "", `runs of TestChaos: "normal", "dense" (closely spaced faults), "mixed" (random features), "operator" (also clones and reverts), "clock-tokens", "shared-storage", "quick", or one by name, such as "five nodes"; if empty, "normal" with SEMA_LONG, -whole, -duration, -workloads or -schedule, and otherwise "quick"`)
 )
 
 // chaosRun is a named configuration for Chaos. Heartbeats dominate the cost of virtual time, so most
@@ -90,6 +90,9 @@ func chaosProfileName() string {
 	return "quick"
 }
 
+// sharedStorageRun is the duration of each run of the profile "shared-storage".
+const sharedStorageRun = 5 * time.Minute
+
 // chaosRuns returns the runs of a profile. TestChaos cycles through them.
 func chaosRuns(t *testing.T, profile string) []chaosRun {
 	t.Helper()
@@ -139,7 +142,18 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 			Options: options{Tune: testcluster.UnevenLogs}, Workload: workload{Clients: 3}})}
 	}
 	lagFaults := []testcluster.Fault{testcluster.LagFault(), fault(t, "kill"), fault(t, "transfer"), fault(t, "reorder")}
+	sharedStorage := func(name string, o options, w workload) chaosRun {
+		var faults []testcluster.Fault
+		for _, name := range []string{"all-disks-stalled", "disk-stalled", "leader-disk-hangs", "kill", "transfer"} {
+			faults = append(faults, fault(t, name))
+		}
+		return chaosRun{name, chaos{Duration: sharedStorageRun, Gap: 20 * time.Second, Options: o, Workload: w, MinOps: 10, Faults: faults}}
+	}
 	profiles := map[string][]chaosRun{
+		"shared-storage": {
+			sharedStorage("shared storage", options{}, overHTTP(workload{Think: time.Second})),
+			sharedStorage("shared storage, five nodes", options{Nodes: 5, ElectionTimeout: 2 * time.Second}, multi(workload{Think: time.Second})),
+		},
 		"clock-tokens": {
 			{"clock tokens", chaos{Duration: 10 * time.Minute, Gap: 8 * time.Second, Options: clockTokens,
 				Workload: overHTTP(workload{Think: time.Second}),
@@ -304,8 +318,7 @@ func TestChaos(t *testing.T) {
 	t.Logf("-profile %q -seed %d -duration %v", profile, seed, length)
 	chance := rand.New(rand.NewPCG(seed, 0))
 	total := newChaosTotal()
-	t.Run("runs", func(t *testing.T) {
-		left := length
+	campaign := func(t *testing.T, runs []chaosRun, left time.Duration) {
 		for i := 0; left > 0; i++ {
 			p := runs[i%len(runs)]
 			if faults != nil {
@@ -332,6 +345,14 @@ func TestChaos(t *testing.T) {
 						p.name, p.opts.Duration, p.opts.Seed, *chaosFaults)
 				}
 			})
+		}
+	}
+	t.Run("runs", func(t *testing.T) {
+		campaign(t, runs, length)
+		if profile == "normal" && *chaosFaults+*chaosSchedule+*chaosWorkloads == "" {
+			// These runs are additional and come last, so that a seed gives the same schedules as in earlier releases.
+			extra := max(sharedStorageRun, (length / 20).Truncate(sharedStorageRun))
+			campaign(t, chaosRuns(t, "shared-storage"), extra)
 		}
 	})
 	t.Log(total)

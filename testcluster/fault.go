@@ -93,7 +93,8 @@ func (c *Cluster) Inject(f Fault, on string) Injury {
 	return f.Inject(c, on, rand.New(rand.NewPCG(c.opts.Seed, 3)))
 }
 
-// Faults returns the faults of this package in a fixed order, except "clone" and "revert"; see [FaultNamed].
+// Faults returns the faults of this package in a fixed order, except "clone", "revert" and "all-disks-stalled";
+// see [FaultNamed].
 func Faults() []Fault {
 	// Changing the order changes the schedule that each seed produces.
 	return slices.Concat(networkFaults(), firewallFaults(), linkFaults(), messageFaults(), powerFaults(), processFaults(),
@@ -114,7 +115,7 @@ func (c *Cluster) checkTarget(f Fault, on string) error {
 
 // FaultNamed returns the fault with this name.
 func FaultNamed(name string) (Fault, error) {
-	for _, f := range append(Faults(), operatorFaults()...) {
+	for _, f := range slices.Concat(Faults(), operatorFaults(), sharedStorageFaults()) {
 		if f.Name == name {
 			return f, nil
 		}

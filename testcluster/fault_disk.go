@@ -1,10 +1,14 @@
 package testcluster
 
 import (
+	"errors"
+	"fmt"
 	"io/fs"
 	"math/rand/v2"
 	"syscall"
 	"time"
+
+	"github.com/semanode/sema/cluster"
 )
 
 // diskFaults returns the faults that affect the disk of any node.
@@ -75,6 +79,54 @@ func (c *Cluster) stallDisk(id string) Injury {
 			return c.ensureRunning(m)
 		},
 		Proof: countProof("stalled operations:", func() int64 { return int64(m.disk.Stats().Stalled - before.Stalled) }),
+	}
+}
+
+// verdictSurvivesStall is the check that no node shuts down while all disks are stalled.
+const verdictSurvivesStall = "survives stall"
+
+// sharedStorageFaults returns the faults that affect all disks at once. They are not among [Faults], because that would
+// change the schedule of every seed.
+func sharedStorageFaults() []Fault {
+	return []Fault{{
+		Name: "all-disks-stalled", About: "the disks of all nodes hang, as during a failover of shared storage",
+		On: OnCluster, MinFor: 5 * time.Second, MaxFor: time.Minute, Applies: allHealthy,
+		Inject: func(c *Cluster, _ string, _ *rand.Rand) Injury { return c.stallAllDisks() },
+	}}
+}
+
+// stallAllDisks makes every disk hang. Undo reports the nodes that shut down instead of waiting.
+func (c *Cluster) stallAllDisks() Injury {
+	stalledOperations := func() (n int64) {
+		for _, m := range c.machines {
+			n += int64(m.disk.Stats().Stalled)
+		}
+		return n
+	}
+	before := stalledOperations()
+	var nodes []*cluster.Node
+	for _, m := range c.machines {
+		if node := m.running(); node != nil {
+			nodes = append(nodes, node)
+		}
+		m.diskFaults.Add(1)
+		m.disk.Stall()
+	}
+	return Injury{
+		Undo: func() error {
+			for _, m := range c.machines {
+				m.diskFaults.Add(-1)
+				m.disk.Unstall()
+			}
+			var errs []error
+			for _, node := range nodes {
+				if err := node.Err(); err != nil {
+					errs = append(errs, &violationError{verdictSurvivesStall, fmt.Sprintf("node %s shut down: %v", node.ID(), err)})
+				}
+			}
+			return errors.Join(append(errs, c.ensureRunning(c.machines...))...)
+		},
+		Proof: countProof("stalled operations:", func() int64 { return stalledOperations() - before }),
 	}
 }
 

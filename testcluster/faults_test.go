@@ -21,7 +21,7 @@ func TestFaultsTakeEffectAndAreUndone(t *testing.T) {
 	testutil.SkipRace(t)
 	// The default tier has one fault for each mechanism of the simulation.
 	sample := []string{"isolate", "reorder", "kill", "pause-long", "clock-slewed", "disk-error", "lost-answers"}
-	for _, f := range testcluster.Faults() {
+	for _, f := range append(testcluster.Faults(), fault(t, "all-disks-stalled")) {
 		t.Run(f.Name, func(t *testing.T) {
 			if !slices.Contains(sample, f.Name) {
 				testutil.Long(t)
