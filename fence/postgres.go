@@ -14,7 +14,7 @@ import (
 
 // Schema creates the PostgreSQL table used by [AdvanceLock], [Advance] and [Postgres], with one row per
 // resource that stores the highest token seen. It is idempotent. Deleting a row makes stale tokens valid
-// again, so follow docs/guides/fencing.md#pruning. The search_path of every writer must lead to the same table.
+// again, so follow docs/guides/fencing-details.md#pruning. The search_path of every writer must lead to the same table.
 const Schema = `CREATE TABLE IF NOT EXISTS sema_fence (
 	resource text   PRIMARY KEY,
 	token    bigint NOT NULL CHECK (token > 0)

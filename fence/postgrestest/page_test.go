@@ -15,6 +15,7 @@ import (
 
 const (
 	exclusivePage = "docs/guides/fencing.md"
+	detailsPage   = "docs/guides/fencing-details.md"
 	sqlPage       = "docs/guides/fencing-sql.md"
 	sharedPage    = "docs/guides/fencing-shared.md"
 )
@@ -142,6 +143,8 @@ func TestRecipeStatementsWorkWithEveryDriver(t *testing.T) {
 	pages := map[string][]pageStep{
 		exclusivePage: {
 			{prefix: "CREATE TABLE IF NOT EXISTS sema_fence"},
+		},
+		detailsPage: {
 			{prefix: "CREATE TABLE IF NOT EXISTS sema_fence", mysql: true},
 		},
 		sqlPage: {
@@ -178,7 +181,7 @@ func TestRecipeStatementsWorkWithEveryDriver(t *testing.T) {
 			}
 			eachMySQL(t, func(t *testing.T, db database) {
 				db.must("DROP TABLE sema_fence")
-				runPage(db, exclusivePage, pages[exclusivePage], pass)
+				runPage(db, detailsPage, pages[detailsPage], pass)
 				runPage(db, sqlPage, pages[sqlPage], pass)
 			})
 		})

@@ -15,8 +15,8 @@ import (
 func (db database) startPruning() string {
 	t := db.t
 	t.Helper()
-	recorded := number(t, db, inlineStatement(t, exclusivePage, "Pruning", "SELECT"))
-	deletion := inlineStatement(t, exclusivePage, "Pruning", "DELETE")
+	recorded := number(t, db, inlineStatement(t, detailsPage, "Pruning", "SELECT"))
+	deletion := inlineStatement(t, detailsPage, "Pruning", "DELETE")
 	return strings.Replace(deletion, "RECORDED", strconv.FormatInt(recorded, 10), 1)
 }
 

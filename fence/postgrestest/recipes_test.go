@@ -26,11 +26,11 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// The Go code of docs/guides/fencing.md is in this file.
+// The Go code of docs/guides/fencing.md and docs/guides/fencing-details.md is in this file.
 func TestRecipeCodeMatchesPage(t *testing.T) {
 	source, err := os.ReadFile("recipes_test.go")
 	testutil.Must(t, err)
-	for _, block := range codeBlocks(t, exclusivePage, "go") {
+	for _, block := range append(codeBlocks(t, exclusivePage, "go"), codeBlocks(t, detailsPage, "go")...) {
 		if !strings.Contains(squeeze(string(source)), squeeze(block)) {
 			t.Errorf("the tests do not run this code:\n%s", block)
 		}

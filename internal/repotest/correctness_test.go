@@ -40,6 +40,7 @@ func TestFencingProgramsAreCopiesOfTestedOnes(t *testing.T) {
 	t.Chdir(root)
 	hasOwnTests := map[string]bool{
 		"docs/guides/fencing.md":            true,
+		"docs/guides/fencing-details.md":    true,
 		"docs/guides/fencing-sql.md":        true,
 		"docs/guides/fencing-python.md":     true,
 		"docs/guides/fencing-shared.md":     true,

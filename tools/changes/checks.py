@@ -14,7 +14,7 @@ ROOT = Path()
 REPOSITORY_TESTS = ["./internal/repotest", "./internal/mutation"]
 
 JAVA_CLIENT = r"java/(src/|pom\.xml)"
-JAVA_PAGES = r"docs/(clients/java|guides/spring)\.md"
+JAVA_PAGES = r"docs/(clients/java|clients/java-features|guides/spring)\.md"
 
 # The steps that cover more of a change than a quick run does, by a pattern for its files.
 FURTHER_STEPS = {
