@@ -108,6 +108,9 @@ public final class Sema implements AutoCloseable {
         /**
          * Sets the addresses of the nodes, as HOST, HOST:PORT or https://HOST:PORT. One string may list several,
          * separated by commas. The default is {@code SEMANODE_ENDPOINTS}, or else 127.0.0.1:7362.
+         *
+         * <p>List every node, a DNS name for all of them, or a load balancer. The client connects to no other address,
+         * so it can lose its locks in a healthy cluster if all of its endpoints fail.
          */
         public Builder endpoints(String... endpoints) {
             return endpoints(List.of(endpoints));
