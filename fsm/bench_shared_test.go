@@ -54,6 +54,24 @@ func BenchmarkAdmitReaders(b *testing.B) {
 	entries.report(b, "entry")
 }
 
+// BenchmarkRefusal measures how a leader finds that a semaphore is full and that none of its holders has expired.
+//
+//	go test -run xxx -bench Refusal ./fsm
+func BenchmarkRefusal(b *testing.B) {
+	for _, permits := range []int{50, 5000} {
+		b.Run(fmt.Sprintf("permits=%d", permits), func(b *testing.B) {
+			terms := sema.Terms{Permits: permits}
+			m := machineAt(b, fsm.Level)
+			fill(b, m, permits, func(i int) fsm.Command { return withTerms(terms, "a", i, false) })
+			for b.Loop() {
+				if v := m.LookAs("a", &terms, fsm.Time(time.Second)); !v.Held || v.Token != 0 {
+					b.Fatalf("got %+v, want a refusal", v)
+				}
+			}
+		})
+	}
+}
+
 // benchGroup is the number of concurrent holders of one semaphore in benchmarks.
 const benchGroup = 100_000
 
