@@ -113,6 +113,8 @@ func (l *Leader) admitAcquire(call *wire.Call, done preparation, a *admission) d
 	}
 	switch a.full = l.env.Capacity.Check(c, l.StateBytes()); {
 	case a.full == nil:
+		// This must follow the checks of quotas and capacity, which exempt a command that names an expired hold.
+		l.allowEviction(c, view.Held)
 		return proposeCommand
 	case pending || call.Retry:
 		return proposeUnless(call, l.rejectInLog(c))

@@ -40,6 +40,10 @@ func (s *sharedQueues) take() map[string]struct{} {
 // duration.
 const sharedScanPauseFactor = 10
 
+// maxEvictionBacklog is the length of the proposal queue at which a scan proposes only one eviction for each name. While
+// nothing commits, every scan finds the same expired holds, and would otherwise fill the queue with duplicates.
+const maxEvictionBacklog = maxEntryCommands
+
 // evictBlockers proposes to reclaim the expired holds that block a waiter. If reclaiming them would
 // admit no waiter, it leaves them, because their holders may still renew.
 func (l *Leader) evictBlockers() {
@@ -50,6 +54,7 @@ func (l *Leader) evictBlockers() {
 	}
 	now := l.clock.now()
 	proposed := 0
+	further := 0
 	for name := range l.sharedQueues.take() {
 		first, waits := l.env.Machine.InTheWay(name, now)
 		if !waits {
@@ -57,11 +62,82 @@ func (l *Leader) evictBlockers() {
 		}
 		l.sharedQueues.add(name)
 		if first.Token != 0 && proposed < maxExpiries {
-			proposed++ // if the queue is full, the next tick retries
-			_ = l.enqueue(newProposal(fsm.Command{Kind: fsm.Expire, Name: name, Token: first.Token, Deadline: first.At, Wait: true}))
+			proposed++
+			l.proposeEviction(first)
+			further += l.evictForLaterWaiters(name, now, maxExpiries-further)
 		}
 	}
 	l.sharedQueues.nextScan = began + sharedScanPauseFactor*(clock.Monotonic()-began)
+}
+
+// evictForLaterWaiters proposes up to limit evictions for the waiters behind the first, and returns their number. An
+// eviction serves only the waiter that is first when it is applied, so each waiter would otherwise take a commit of its
+// own. An eviction that turns out to be unnecessary has no effect.
+func (l *Leader) evictForLaterWaiters(name string, now fsm.Time, limit int) int {
+	if l.queue.longestLane() >= maxEvictionBacklog {
+		return 0
+	}
+	n := l.env.Machine.MaxEvictions(name, now, limit+1) - 1 // the first waiter already has one
+	if n <= 0 {
+		return 0
+	}
+	last, ok := l.lastExpired(name, now)
+	if !ok {
+		return 0
+	}
+	for range n {
+		l.proposeEviction(last)
+	}
+	return n
+}
+
+// proposeEviction proposes to reclaim the expired holds that block the first waiter, provided that the given hold has not
+// been renewed or removed by then.
+func (l *Leader) proposeEviction(expired fsm.Deadline) {
+	c := fsm.Command{Kind: fsm.Expire, Name: expired.Name, Token: expired.Token, Deadline: expired.At, Wait: true}
+	_ = l.enqueue(newProposal(c)) // if the queue is full, the next tick retries
+}
+
+// allowEviction makes a try for permits name the hold that expired last. blocked reports whether the try could not be
+// granted when it was admitted.
+//
+// Concurrent tries are admitted against the same state. By the time that one is applied, the others may have taken the
+// free permits and reclaimed the earliest expired hold. It would then be refused although expired holds remain. The hold
+// that expired last is reclaimed last, so naming it lets the try reclaim any of them. The state machine still decides
+// which holds the try needs, if any.
+func (l *Leader) allowEviction(c *fsm.Command, blocked bool) {
+	hopeless := blocked && c.Token == 0
+	if c.Wait || c.Terms == nil || hopeless {
+		return
+	}
+	// A multi-lock reclaims holds only if it names the first that blocks it. If it names another, the client is instructed
+	// to try again, which is still better than a refusal.
+	if blocked && c.Terms.Also.Len() > 0 {
+		return
+	}
+	if c.Terms.Permits > 1 {
+		l.nameLastExpired(c, c.Name)
+	}
+	for part := range c.Terms.Also.All() {
+		if part.Permits > 1 {
+			l.nameLastExpired(c, part.Name)
+		}
+	}
+}
+
+// nameLastExpired sets the expired hold of an acquire to the semaphore's last, if there is one.
+func (l *Leader) nameLastExpired(c *fsm.Command, name string) {
+	if last, ok := l.lastExpired(name, l.clock.now()); ok {
+		c.Token = last.Token
+		c.Deadline = last.At
+	}
+}
+
+// lastExpired returns the hold of a semaphore that expired last, and whether there is one that may be reclaimed. It checks
+// for a pause after the caller has read the clock, so the result is never a hold that expired during a recent pause.
+func (l *Leader) lastExpired(name string, now fsm.Time) (last fsm.Deadline, ok bool) {
+	last = l.env.Machine.LastExpired(name, now)
+	return last, last.Token != 0 && l.clock.mayExpire()
 }
 
 // rescanAfterEviction triggers an immediate scan if a lock still has waiters after an eviction, because
