@@ -89,6 +89,7 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 			d.Args = []string{goDriver()}
 		case "isolate":
 			d.Args = []string{goDriver(), "-isolate"}
+			d.AlwaysQueues = true
 		case "cli":
 			cli := semanode
 			if *clients != "" {

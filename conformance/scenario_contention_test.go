@@ -84,6 +84,35 @@ func freePermits(s *scene) {
 	s.releaseAll(burst)
 }
 
+// expiredPermits: all holders of a semaphore have expired, and as many concurrent tries each get a permit. A client
+// without a single try waits instead.
+func expiredPermits(s *scene) {
+	c := s.newClient()
+	opts := options{permits: c.burstSize(), tryOnce: !s.config.AlwaysQueues, owner: marked}
+	for range opts.permits {
+		s.must(s.cluster.Observer().AbandonPermit(s.ctx, job, "crashed", opts.permits))
+	}
+	s.awaitLock(job, "all permits taken and expired", func(l nodes.Lock) bool {
+		anyLive := slices.ContainsFunc(l.Holders, func(h nodes.Holder) bool { return !h.Expired })
+		return len(l.Holders) == opts.permits && !anyLive
+	})
+
+	// The tries are held back, so that they reach the node together.
+	fault := s.network().Inject(onlyMarked(stallRequests))
+	burst := make([]*acquisition, opts.permits)
+	for i := range burst {
+		burst[i] = c.acquire(job, opts)
+	}
+	s.awaitHit(fault)
+	s.sleep(stopDelay) // time for the other tries to follow the first
+	s.network().Heal()
+
+	for _, a := range burst {
+		a.awaitAcquired()
+	}
+	s.releaseAll(burst)
+}
+
 // semaphoreFIFO: acquires of a full semaphore join its queue in the order of their calls, even if the request of the
 // first one is slow. The permits are held by the same client, or by another process.
 func semaphoreFIFO(s *scene) {

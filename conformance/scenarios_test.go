@@ -128,6 +128,7 @@ var scenarios = []scenario{
 	{name: "MutexAcrossFailover", run: contentionAcrossFailover, target: nodes.Leader},
 	{name: "FIFO", run: fifo},
 	{name: "FreePermits", run: freePermits},
+	{name: "ExpiredPermits", run: expiredPermits},
 	{name: "SemaphoreFIFO", run: semaphoreFIFO},
 	{name: "LockWithinItself", run: lockWithinItself, requires: features{protocol.FeatureBlocks}},
 	{name: "MinimumHold", run: minimumHold},

@@ -35,6 +35,8 @@ type Config struct {
 	DriftMargin func(ttl time.Duration) time.Duration
 	// WindsDown is for a client whose default wind-down is a third of the TTL instead of zero.
 	WindsDown bool
+	// AlwaysQueues is for a client without a single try. Its driver joins the queue, and gives up once it has a position.
+	AlwaysQueues bool
 	// ProcessPerLock is for a client that keeps no state from one acquisition to the next.
 	ProcessPerLock bool
 }

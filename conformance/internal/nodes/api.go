@@ -91,6 +91,11 @@ func (n *Node) Abandon(ctx context.Context, name, owner string) error {
 	return n.call(ctx, "acquire", fields{"name": name, "owner": owner, "timeout": "100ms"}, new(struct{}))
 }
 
+// AbandonPermit acquires a free permit with the shortest TTL, and never renews or releases it.
+func (n *Node) AbandonPermit(ctx context.Context, name, owner string, permits int) error {
+	return n.call(ctx, "acquire", fields{"name": name, "owner": owner, "timeout": "100ms", "permits": permits}, new(struct{}))
+}
+
 // RenewThroughProxy renews a lock once. Unlike all other calls, it is subject to the faults of the client under test.
 func (n *Node) RenewThroughProxy(ctx context.Context, name string, token uint64) error {
 	return n.callAt(ctx, n.Proxy.Addr(), n.suiteToken, "touch", fields{"name": name, "token": strconv.FormatUint(token, 10)}, nil)
