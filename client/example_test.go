@@ -14,9 +14,10 @@ import (
 )
 
 func Example() {
-	endpoint, stop := startExampleCluster() // the address of any node, such as "n1:7400"
+	endpoint, stop := startExampleCluster() // a cluster of one node
 	defer stop()
 
+	// In a real cluster, list the address of every node.
 	c, err := client.New(client.Config{Endpoints: []string{endpoint}})
 	if err != nil {
 		log.Fatal(err)

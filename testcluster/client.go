@@ -39,7 +39,7 @@ func (c *Cluster) Client() *Client {
 	return c.ClientOf(c.IDs()...)
 }
 
-// ClientOf returns a new client that has only the given nodes as endpoints. It may discover others.
+// ClientOf returns a new client that has only the given nodes as endpoints. It may also discover the leader.
 func (c *Cluster) ClientOf(ids ...string) *Client {
 	c.tb.Helper()
 	for _, id := range ids {

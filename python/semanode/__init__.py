@@ -2,7 +2,7 @@
 
     import semanode
 
-    client = semanode.Client("https://n1:7362")
+    client = semanode.Client(["https://n1:7362", "https://n2:7362", "https://n3:7362"])
     with client.lock("report") as lock:
         ...
 

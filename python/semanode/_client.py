@@ -48,7 +48,8 @@ class Client:
         semaphore = client.get("report").result()
 
     Args:
-        endpoints: The nodes, as a list or a comma-separated string. The default is 127.0.0.1:7362.
+        endpoints: Every node, or a load balancer, as a list or a comma-separated string. The client connects to
+            no other address. The default is 127.0.0.1:7362.
         ca: The file of the CA that issued the nodes' certificates.
         cert: The file of a client certificate.
         key: The file of that certificate's private key.

@@ -41,7 +41,8 @@ To use it from another machine, choose a port and forward it with ssh:
 
   ssh -L 7380:127.0.0.1:7380 HOST semanode ui --port 7380`,
 		Example: `  semanode ui
-  semanode ui --endpoints 10.0.0.1:7362 --tls-ca ca.pem --tls-cert me.pem --tls-key me-key.pem`,
+  semanode ui --endpoints 10.0.0.1:7362,10.0.0.2:7362,10.0.0.3:7362 \
+    --tls-ca ca.pem --tls-cert me.pem --tls-key me-key.pem`,
 		Args: cobra.NoArgs,
 	}
 	port := cmd.Flags().Int("port", 0, "listen on port `N` of 127.0.0.1; 0 picks a free port")
