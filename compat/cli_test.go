@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 type cliCall struct {
@@ -91,6 +93,41 @@ func TestCLIOutput(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestCLIResume runs the steps of a job with "lock --resume", with each combination of CLI and node that involves this
+// version. The node's binary acquires and releases the lock, so the steps also differ in their versions.
+func TestCLIResume(t *testing.T) {
+	t.Parallel()
+	forReleases(t, func(r release) bool { return r.resume }, func(t *testing.T, r release) {
+		for _, p := range r.pairs() {
+			t.Run(p.String(), func(t *testing.T) {
+				t.Parallel()
+				checkCLIResume(t, p)
+			})
+		}
+	})
+}
+
+func checkCLIResume(t *testing.T, p pair) {
+	const exitLost = 76
+	addr := startOpenNode(t, p.node)
+	var grant struct{ Token json.Number }
+	acquired := command(t, p.node.program(t), "acquire", "deploy", "--ttl", "1h", "-o", "json", "--endpoints", addr)
+	testutil.Must(t, json.Unmarshal([]byte(acquired), &grant))
+	token := grant.Token.String()
+	step := func(script string, wantCode int, wantOutput string) {
+		t.Helper()
+		code, out := run(t, p.client.program(t), "lock", "deploy", "--resume", token, "--endpoints", addr, "--", "sh", "-c", script)
+		if code != wantCode || string(out) != wantOutput {
+			t.Errorf("%s: exited with %d and printed %q, want %d and %q", script, code, out, wantCode, wantOutput)
+		}
+	}
+
+	step("exit 9", 9, "")
+	step("echo $SEMA_TOKEN", 0, token+"\n")
+	command(t, p.node.program(t), "release", "deploy", "--token", token, "--endpoints", addr)
+	step("echo too late", exitLost, "")
 }
 
 func runCLIScenario(t *testing.T, r release, scenario []cliCall) []any {

@@ -74,6 +74,10 @@ func TestPythonMultiLocks(t *testing.T) {
 				if p.client.clockTokens {
 					command(t, python, pythonArgs("mark_done.py", p.client.pythonPath(t), addr)...)
 				}
+				if p.client.resume {
+					command(t, python, pythonArgs("resume.py", p.client.pythonPath(t), addr)...)
+					command(t, python, pythonArgs("election.py", p.client.pythonPath(t), addr)...)
+				}
 			})
 		}
 	})

@@ -45,4 +45,7 @@ func runTypeScript(t *testing.T, client release, addr string, testNode release) 
 	if client.clockTokens {
 		command(t, "node", prepared(t, client.commit, "typescript/compat/f92f6406/program.js"), addr, currentProgram(t))
 	}
+	if client.resume {
+		command(t, "node", prepared(t, client.commit, "typescript/compat/4e0889fc/program.js"), addr)
+	}
 }
