@@ -6,8 +6,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
@@ -19,13 +17,15 @@ import (
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 
-// "Set up a secure cluster" results in three nodes that admit only clients with TLS, a token and the permission.
+// "Set up a secure cluster" results in three nodes that admit only clients with TLS, a token and the permission. The
+// production checklist continues with those nodes.
 func TestDocumentedSecureCluster(t *testing.T) {
 	t.Parallel()
 	doc := newDocRunner(t)
 	doc.program("runuser", `shift 3; exec "$@"`)
-	doc.program("systemctl", "")
+	doc.program("systemctl", `echo "$*" >> `+systemctlCalls)
 	doc.program("useradd", "")
+	doc.program("chown", `test -d "$3"`)
 	printed := doc.run("exec 2>&1\n" + doc.block("security.md", "cert node nodes"))
 	hashes := regexp.MustCompile(`sha256:\w+`).FindAllString(printed, -1)
 	if len(hashes) != 2 || strings.Contains(printed, "command failed") {
@@ -33,13 +33,11 @@ func TestDocumentedSecureCluster(t *testing.T) {
 	}
 	withHashes := strings.NewReplacer("BILLING_HASH", hashes[0], "OPERATOR_HASH", hashes[1])
 	doc.run(withHashes.Replace(doc.block("security.md", "cat > access.yaml")))
-	var nodes []*process
+	var hosts []*secureHost
 	for i := range 3 {
-		nodes = append(nodes, doc.startSecureNode(i))
+		hosts = append(hosts, newSecureHost(doc, i))
 	}
-	for _, node := range nodes {
-		node.waitForStdout("is ready")
-	}
+	waitForHosts(hosts)
 
 	expectContains(t, doc.run(doc.block("security.md", "--token-file billing.token")), "leader", "follower", "ACQUIRED")
 	expectContains(t, doc.run("semanode snapshot inspect sema.backup --holds"), "billing/1")
@@ -47,42 +45,16 @@ func TestDocumentedSecureCluster(t *testing.T) {
 		doc.localize("10.0.0.1:7362") + ` -- sh -c 'echo ${#SEMA_TOKEN} digits'`)
 	expectContains(t, digits, "16 digits") // a clock token
 	expectContains(t, doc.run("semanode status --data-dir "+doc.data+"-n1"), "leader")
-	for i := range nodes {
+	for i := range hosts {
 		acquire := doc.localize(fmt.Sprintf("semanode acquire --tls-ca ca.pem --endpoints 10.0.0.%d:7362 ", i+1))
 		expectContains(t, doc.run(acquire+"billing/2 2>&1", "billing/2"), "not identified")
 		expectContains(t, doc.run(acquire+"other --token-file billing.token 2>&1", "other"), "denied")
 	}
-}
 
-// startSecureNode prepares a host without a package, and runs the step "Start the nodes" without systemd. It uses the
-// directories and addresses of node i.
-func (doc *docRunner) startSecureNode(i int) *process {
-	t := doc.t
-	id := localID(i)
-	own := strings.NewReplacer(
-		"/etc/semanode", filepath.Join(t.TempDir(), "semanode"),
-		"/etc/systemd/system", t.TempDir(),
-		"/usr/bin", t.TempDir(),
-		" -o semanode", "",
-		" -g semanode", "",
-		"id: n1", "id: "+id,
-		doc.data, doc.data+"-"+id,
-		"raft-addr: "+doc.localize("10.0.0.1:7373"), doc.localize(fmt.Sprintf("raft-addr: 10.0.0.%d:7373", i+1)),
-		"grpc-addr: "+doc.localize("10.0.0.1:7362"), doc.localize(fmt.Sprintf("grpc-addr: 10.0.0.%d:7362", i+1)),
-	)
-	home := certDir{t, t.TempDir()}
-	must(t, os.CopyFS(home.dir, os.DirFS(doc.dir)))
-	home.write("semanode.yaml", own.Replace(home.read("semanode.yaml")))
-	unit, err := os.ReadFile("../../deploy/semanode.service")
-	must(t, err)
-	home.write("semanode.service", string(unit))
-
-	setup := doc.block("install.md", "useradd") + doc.block("security.md", "systemctl enable")
-	printed := doc.run("cd " + home.dir + " && exec 2>&1\n" + own.Replace(setup))
-	if strings.Contains(printed, "warning:") || strings.Contains(printed, "command failed") {
-		t.Fatalf("the setup of %s reports a problem:\n%s", id, printed)
-	}
-	return doc.begin("exec " + own.Replace(doc.block("security.md", "semanode serve --config")))
+	checkMonitoringStep(doc, hosts)
+	checkBackupStep(doc)
+	checkFailureRehearsal(doc, hosts[0])
+	checkRestoreRehearsal(doc, hosts)
 }
 
 // documentedCertificates runs the commands that create a cluster's certificates.
