@@ -15,7 +15,7 @@ import (
 const (
 	stallCheckPeriod = time.Second
 
-	// A stall is reported once it exceeds the longest interruption that docs/concepts/guarantees.md allows.
+	// A stall is reported once it exceeds the longest interruption that docs/reference/exceptions.md allows.
 	stallGrace            = 5 * time.Second
 	stallElectionTimeouts = 5
 )

@@ -197,7 +197,7 @@ func TestLateCopiesHaveNoEffect(t *testing.T) {
 }
 
 // A rejection is not in the log, so a copy of the acquire would be a new request.
-// docs/concepts/guarantees.md#idempotent-retries documents this exception.
+// docs/reference/exceptions.md#idempotent-retries documents this exception.
 func TestRejectedAcquiresAreNotCopied(t *testing.T) {
 	withFault(t, &callfault.Fault{Kind: callfault.Duplicate, MaxDelay: 10 * time.Second}, func(t *testing.T, h *faultyClient) {
 		h.mustAcquire(h.observer, time.Minute)
