@@ -7,21 +7,33 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // A node whose disk stalls shuts down, so that the others can continue without it. If they cannot, as when shared
 // storage fails over, a shutdown would only prolong the outage, and the node waits for its disk instead.
-
-// diskStallWarning is also how a node recognizes the stall of another, including one of a different version. Its text
-// must therefore never change.
-const diskStallWarning = "the disk is not responding"
 
 // diskStallWarnings warns while a disk operation is slow. logSlowDisk logs the details.
 func (n *Node) diskStallWarnings() []string {
 	if n.store.SlowOperations() == 0 {
 		return nil
 	}
-	return []string{diskStallWarning + ": check this node's storage"}
+	return []string{wire.DiskStallWarning + ": check this node's storage"}
+}
+
+func reportsDiskStall(st sema.NodeStatus) bool {
+	return strings.Contains(st.Warnings, wire.DiskStallWarning)
+}
+
+// probeDiskIfStalled tests this node's disk if that of a peer is stalled. In an idle cluster, this node would otherwise
+// not notice that the stall affects it too, and the peer would count it as working and shut down. The leader and its
+// followers poll each other's status.
+func (n *Node) probeDiskIfStalled(peer sema.NodeStatus) {
+	if reportsDiskStall(peer) {
+		n.store.RequestProbe()
+	}
 }
 
 // logSlowDisk is called when a disk operation becomes slow and when it finishes. Its output is
@@ -50,8 +62,10 @@ func (n *Node) shouldWaitForDisk() bool {
 	if isJoining || othersFormMajority || !n.isRunning() {
 		return false
 	}
-	n.log.Warn("disk is stalled, waiting for it because the other nodes cannot form a majority",
-		"voters", voters, "workingVoters", working)
+	if _, ok := n.diskWaitLogs.Allow(); ok { // several operations may be stalled
+		n.log.Warn("disk is stalled, waiting for it because the other nodes cannot form a majority",
+			"voters", voters, "workingVoters", working)
+	}
 	return true
 }
 
@@ -76,8 +90,7 @@ func (n *Node) countWorkingVoters() (voters, working int) {
 		wg.Go(func() {
 			st, _, err := n.fetchStatus(ctx, peerOf(server))
 			reachable := err == nil && st.Err == ""
-			stalled := strings.Contains(st.Warnings, diskStallWarning)
-			if !stalled && (reachable || leading) {
+			if !reportsDiskStall(st) && (reachable || leading) {
 				count.Add(1)
 			}
 		})

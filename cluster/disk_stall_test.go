@@ -164,6 +164,43 @@ func TestStallsOverlapPartly(t *testing.T) {
 	})
 }
 
+// In an idle cluster, only one node may be using its disk when the stall begins.
+func TestIdleNodesNoticeSharedStall(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		first func(*harness) *cluster.Node
+		down  int
+	}{
+		"leader first":                 {(*harness).leader, 0},
+		"leader first, one voter down": {(*harness).leader, 1},
+		"follower first":               {(*harness).follower, 0},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			s := &stallTest{harness: startHarness(t, 3, nil)} // without a lock, so that the leader writes no clock entries
+			leader := s.leader()
+			for range tt.down {
+				s.killFollower()
+			}
+			time.Sleep(time.Minute)
+			ids := slices.Collect(maps.Keys(s.nodes))
+			defer s.resume(ids...)
+			for _, id := range ids {
+				s.disks[id].stall()
+			}
+			last := leader.LastIndex()
+			tt.first(s.harness).ProbeDisk()
+			time.Sleep(3*watchdogTimeout + 2*time.Second)
+			s.expectStopped()
+			if leader.LastIndex() != last {
+				t.Fatal("the cluster was not idle")
+			}
+			s.resume(ids...)
+			acquire(t, s.client(), "after", "bob", time.Minute)
+		})
+	}
+}
+
 // TestDiskStallStopsNode covers the leader, which counts an unreachable voter as working.
 func TestStalledFollowerWaitsIfAnotherVoterIsDown(t *testing.T) {
 	testutil.Slow(t)

@@ -93,6 +93,9 @@ func (n *Node) DiskRoom() (free, needed uint64) { return n.space.Usage() }
 // LastSnapshot returns the index of the last snapshot.
 func (n *Node) LastSnapshot() string { return n.raft.Stats()["last_snapshot_index"] }
 
+// ProbeDisk makes the node use its disk without writing an entry.
+func (n *Node) ProbeDisk() { n.store.RequestProbe() }
+
 // TakeSnapshot takes a snapshot and compacts the log.
 func (n *Node) TakeSnapshot() error { return n.raft.Snapshot().Error() }
 

@@ -23,8 +23,9 @@ var probeKey = []byte("SemaProbe")
 
 // diskHealth tracks whether this node's disk is fast enough for a leader.
 type diskHealth struct {
-	slow   atomic.Bool
-	slowed chan struct{} // signaled when a write takes too long
+	slow    atomic.Bool
+	slowed  chan struct{} // signaled when a write takes too long
+	doubted chan struct{} // signaled by RequestProbe
 
 	idleTimers sync.Pool // of *writeTimer
 }
@@ -101,8 +102,11 @@ func (w *writeTimer) stop() {
 	}
 }
 
-// WatchHealth probes a slow disk until it is fast enough for a leader again. It runs until ctx is
-// canceled.
+// RequestProbe makes WatchHealth do one test write, which reveals a stall of an idle disk. It does not block.
+func (s *Store) RequestProbe() { wakeup.Signal(s.health.doubted) }
+
+// WatchHealth probes the disk on request, and a slow disk until it is fast enough for a leader again. It
+// runs until ctx is canceled.
 func (s *Store) WatchHealth(ctx context.Context) {
 	log := s.cfg.Logger
 	limit := s.cfg.SlowWrite
@@ -110,6 +114,9 @@ func (s *Store) WatchHealth(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
+		case <-s.health.doubted:
+			s.probe(ctx)
+			continue
 		case <-s.health.slowed:
 		}
 		log.Warn("disk is too slow for a leader: this node will be a candidate only if no other node is elected",

@@ -73,7 +73,8 @@ var (
 
 // NewStore returns a store.
 func NewStore(cfg StoreConfig) *Store {
-	return &Store{cfg: cfg, running: make(chan struct{}), health: diskHealth{slowed: make(chan struct{}, 1)}}
+	return &Store{cfg: cfg, running: make(chan struct{}),
+		health: diskHealth{slowed: make(chan struct{}, 1), doubted: make(chan struct{}, 1)}}
 }
 
 // IsMonotonic makes raft remove the old log when it installs a snapshot. Otherwise the log would keep entries from

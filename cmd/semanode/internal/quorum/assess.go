@@ -11,6 +11,7 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/accessmode"
 	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // A Sample is the result of one status request.
@@ -102,6 +103,8 @@ func problem(n sema.NodeStatus, endpoint string, term, committed uint64) string 
 		return fmt.Sprintf("has not caught up (index %d of %d)", reached, committed)
 	case n.Room.DiskFree < n.Room.DiskNeeded: // acquires need a majority with free space
 		return "has a full disk"
+	case strings.Contains(n.Warnings, wire.DiskStallWarning):
+		return "has a stalled disk"
 	}
 	return ""
 }
