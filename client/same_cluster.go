@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
 
@@ -275,7 +274,7 @@ func (ns *nodes) identifyHome() (refreshed bool, err error) {
 func (n *node) clusterID(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, retry.DialTimeout+retry.MaxResponseTime)
 	defer cancel()
-	ctx = metadata.AppendToOutgoingContext(ctx, wire.IDOnlyKey, "1")
+	ctx = context.WithValue(ctx, idRequestKey{}, true)
 	resp, err := n.client.Status(ctx, &semav1.StatusRequest{NodeOnly: true})
 	err = wire.ErrorFromStatus(err)
 	switch {
