@@ -3,9 +3,11 @@ package wire
 import (
 	"fmt"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/encoding"
-	"google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/protoadapt"
 )
 
 // ReadBufferBytes is the size of gRPC's read buffer at both ends of a client connection. gRPC keeps
@@ -13,11 +15,19 @@ import (
 // connection's heap memory. The remainder of a larger frame bypasses the buffer.
 const ReadBufferBytes = 4 << 10
 
-// codec extends gRPC's protobuf codec to the messages that this package encodes and decodes by hand.
-type codec struct{ encoding.CodecV2 }
+// codec handles protobuf messages, and those that this package encodes and decodes by hand. Sema takes no codec from
+// gRPC's registry, because the program may have registered a "proto" that handles only its own messages.
+type codec struct {
+	subtype string // of the content type of the calls that select this codec
+}
 
-// Codec is the codec of all Sema connections.
-var Codec encoding.CodecV2 = codec{encoding.GetCodecV2(proto.Name)}
+// Codec is the codec of all Sema servers, and of Exchange streams, whose content type is "application/grpc+proto".
+var Codec encoding.CodecV2 = codec{subtype: "proto"}
+
+// CodecOption selects the codec for all other calls of a connection. Their content type is "application/grpc".
+func CodecOption() grpc.DialOption { return grpc.WithDefaultCallOptions(grpc.ForceCodecV2(codec{})) }
+
+func (c codec) Name() string { return c.subtype }
 
 // Encoded is an Exchange message that is already encoded. Its buffer may be reused after SendMsg
 // returns.
@@ -40,7 +50,40 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	case selfEncoder:
 		return m.Marshal()
 	}
-	return c.CodecV2.Marshal(v)
+	m, err := protoMessage(v)
+	if err != nil {
+		return nil, err
+	}
+	return marshalProto(m)
+}
+
+// protoMessage returns v as a protobuf message. A program may also send its own messages over a connection from package
+// transport, and those may come from the older generator.
+func protoMessage(v any) (proto.Message, error) {
+	switch m := v.(type) {
+	case proto.Message:
+		return m, nil
+	case protoadapt.MessageV1:
+		return protoadapt.MessageV2Of(m), nil
+	}
+	return nil, fmt.Errorf("%T is not a protobuf message", v)
+}
+
+// marshalProto encodes m. A large message gets a buffer from gRPC's pool, which gRPC returns after sending it.
+func marshalProto(m proto.Message) (mem.BufferSlice, error) {
+	size := proto.Size(m)
+	sized := proto.MarshalOptions{UseCachedSize: true}
+	if mem.IsBelowBufferPoolingThreshold(size) {
+		encoded, err := sized.Marshal(m)
+		return mem.BufferSlice{mem.SliceBuffer(encoded)}, err
+	}
+	pool := mem.DefaultBufferPool()
+	pooled := pool.Get(size)
+	var err error
+	if *pooled, err = sized.MarshalAppend((*pooled)[:0], m); err != nil {
+		return nil, err
+	}
+	return mem.BufferSlice{mem.NewBuffer(pooled, pool)}, nil
 }
 
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
@@ -55,7 +98,13 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 		data.CopyTo(*m)
 		return nil
 	}
-	return c.CodecV2.Unmarshal(data, v)
+	m, err := protoMessage(v)
+	if err != nil {
+		return err
+	}
+	contiguous := data.MaterializeToBuffer(mem.DefaultBufferPool())
+	defer contiguous.Free()
+	return proto.Unmarshal(contiguous.ReadOnlyData(), m)
 }
 
 // MaxMessageBytes is the maximum size of a message: 1 MiB.

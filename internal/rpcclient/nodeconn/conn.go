@@ -16,6 +16,7 @@ import (
 
 	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/retry"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -72,7 +73,7 @@ func New(target string, creds credentials.TransportCredentials, maxWait func(con
 	options ...grpc.DialOption) (*Conn, error) {
 	c := &Conn{maxWait: maxWait, proxied: make(chan struct{})}
 	var err error
-	options = append([]grpc.DialOption{grpc.WithTransportCredentials(watchingCreds{creds, c})}, options...)
+	options = append([]grpc.DialOption{grpc.WithTransportCredentials(watchingCreds{creds, c}), wire.CodecOption()}, options...)
 	c.ClientConn, err = grpc.NewClient(target, options...)
 	if err != nil {
 		return nil, err
