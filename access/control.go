@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/semanode/sema/internal/host/workdir"
 	"github.com/semanode/sema/internal/text/secret"
 	"github.com/semanode/sema/internal/text/textfile"
 )
@@ -45,6 +45,7 @@ type Config struct {
 // Control holds the current policy and replaces it when the access file changes.
 type Control struct {
 	cfg     Config
+	file    workdir.File
 	policy  atomic.Pointer[Policy]
 	audit   audit
 	buckets perIdentity[tokenBucket]
@@ -79,7 +80,7 @@ func Open(cfg Config) (*Control, error) {
 	if cfg.AuditLogger == nil {
 		cfg.AuditLogger = cfg.Logger.Named("audit")
 	}
-	c := &Control{cfg: cfg, closing: make(chan struct{}), changes: map[*func()]struct{}{}}
+	c := &Control{cfg: cfg, file: workdir.PinFile(cfg.File), closing: make(chan struct{}), changes: map[*func()]struct{}{}}
 	data, err := c.readSettled()
 	if err != nil {
 		return nil, err
@@ -163,7 +164,7 @@ func (c *Control) Reload() error {
 func (c *Control) reload() (changed bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	data, err := read(c.cfg.File)
+	data, err := read(c.file)
 	if err == nil && sha256.Sum256(data) == c.seen && c.lastError == "" {
 		return false, nil
 	}
@@ -229,7 +230,7 @@ const (
 // readSettled returns the content of the file once it seems complete: it has stayed the same for
 // [Config.Settle], and no process has the file open for writing.
 func (c *Control) readSettled() ([]byte, error) {
-	before, err := read(c.cfg.File)
+	before, err := read(c.file)
 	for changes, same := 0, 0; changes < settleTries; {
 		if err != nil {
 			return nil, err
@@ -239,15 +240,15 @@ func (c *Control) readSettled() ([]byte, error) {
 		case <-c.closing:
 			return nil, errClosed
 		}
-		closed := !hasWriter(c.cfg.File) // check first, because a writer may finish after the read
+		closed := !hasWriter(c.file) // check first, because a writer may finish after the read
 		var data []byte
-		if data, err = read(c.cfg.File); err != nil || !bytes.Equal(data, before) {
+		if data, err = read(c.file); err != nil || !bytes.Equal(data, before) {
 			before = data
 			same = 0
 			changes++
 		} else {
 			same++
-			if isOld(c.cfg.File) {
+			if isOld(c.file) {
 				return data, nil
 			}
 			if closed && (same >= unfinishedTries || endsWithNewline(data)) {
@@ -264,8 +265,8 @@ var errClosed = errors.New("access file: watcher is closed")
 func endsWithNewline(data []byte) bool { return bytes.HasSuffix(textfile.Plain(data), []byte("\n")) }
 
 // isOld reports whether the file has not been written for [oldAfter].
-func isOld(path string) bool {
-	info, err := os.Stat(path)
+func isOld(path workdir.File) bool {
+	info, err := path.Stat()
 	return err == nil && time.Since(info.ModTime()) > oldAfter
 }
 
@@ -279,15 +280,15 @@ func parse(file string, data []byte) (*Policy, error) {
 
 // read reads at most one byte more than the maximum size, so that [Parse] notices that the file is
 // too long.
-func read(path string) ([]byte, error) {
-	info, err := os.Stat(path)
+func read(path workdir.File) ([]byte, error) {
+	info, err := path.Stat()
 	if err != nil {
 		return nil, fmt.Errorf("access file: %w", secret.Error(err))
 	}
 	if !info.Mode().IsRegular() { // reading a pipe could block forever
-		return nil, fmt.Errorf("access file %s is not a regular file", path)
+		return nil, fmt.Errorf("access file %s is not a regular file", path.Name)
 	}
-	f, err := os.Open(path)
+	f, err := path.Open()
 	if err != nil {
 		return nil, fmt.Errorf("access file: %w", secret.Error(err))
 	}

@@ -159,6 +159,19 @@ func TestReloadFollowsSymlink(t *testing.T) {
 	}
 }
 
+func TestReloadAfterChdir(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	write(t, "access.yaml", rulesFor("x"))
+	c, _ := open(t, "access.yaml", time.Hour)
+	t.Chdir(t.TempDir())
+	write(t, "access.yaml", rulesFor("z"))
+	write(t, filepath.Join(dir, "access.yaml"), rulesFor("y"))
+	if err := c.Reload(); err != nil || !reads(c, "y") {
+		t.Errorf("the rules did not follow the original file: %v", err)
+	}
+}
+
 func TestChangedFileIsReloadedAutomatically(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "access.yaml")

@@ -2,5 +2,7 @@
 
 package access
 
+import "github.com/semanode/sema/internal/host/workdir"
+
 // hasWriter returns false, because only Linux can detect an open writer.
-func hasWriter(string) bool { return false }
+func hasWriter(workdir.File) bool { return false }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"strings"
 	"sync"
 	"time"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/internal/host/workdir"
 	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/network/hostport"
 	"github.com/semanode/sema/internal/text/secret"
@@ -35,14 +35,14 @@ const (
 // TokenFile returns a [Config.TokenSource] that reads the access token from a file, ignoring
 // surrounding white space. It caches the token for one second, so the file can be replaced at any
 // time. If the file has no valid token, for example while it is being written, the previous token
-// is used for up to ten seconds.
+// is used for up to ten seconds. A relative path is resolved when TokenFile is called.
 func TokenFile(path string) func() (string, error) {
-	f := &tokenFile{path: path}
+	f := &tokenFile{file: workdir.PinFile(path)}
 	return f.read
 }
 
 type tokenFile struct {
-	path string
+	file workdir.File
 
 	mu        sync.Mutex
 	lastRead  time.Time // time of the last read
@@ -56,7 +56,7 @@ func (f *tokenFile) read() (string, error) {
 	if !f.lastRead.IsZero() && time.Since(f.lastRead) < tokenCacheTime {
 		return f.token, nil
 	}
-	token, err := readToken(f.path)
+	token, err := readToken(f.file)
 	now := time.Now()
 	if err == nil {
 		f.token = token
@@ -71,8 +71,8 @@ func (f *tokenFile) read() (string, error) {
 	return f.token, nil
 }
 
-func readToken(path string) (string, error) {
-	file, err := os.Open(path)
+func readToken(path workdir.File) (string, error) {
+	file, err := path.Open()
 	if err != nil {
 		return "", fmt.Errorf("token file: %w", secret.FileError(err))
 	}
@@ -83,7 +83,7 @@ func readToken(path string) (string, error) {
 	}
 	token, err := identity.ParseToken(strings.TrimSpace(string(textfile.Plain(data))))
 	if err != nil {
-		return "", fmt.Errorf("token file %s: %w", secret.Hide(path), err)
+		return "", fmt.Errorf("token file %s: %w", secret.Hide(path.Name), err)
 	}
 	return token, nil
 }

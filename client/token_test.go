@@ -73,3 +73,16 @@ func TestConfigRejectsInvalidToken(t *testing.T) {
 		}
 	}
 }
+
+func TestTokenFileAfterChdir(t *testing.T) {
+	t.Chdir(t.TempDir())
+	want := access.NewToken()
+	if err := os.WriteFile("token", []byte(want), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	source := client.TokenFile("token")
+	t.Chdir(t.TempDir())
+	if got, err := source(); err != nil || got != string(want) {
+		t.Errorf("the token of the original file was not read: %v", err)
+	}
+}

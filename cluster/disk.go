@@ -4,10 +4,12 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"sync"
 
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/datadir"
+	"github.com/semanode/sema/internal/host/workdir"
 )
 
 // bootstrapRecord holds the bootstrap record of a running node.
@@ -38,7 +40,7 @@ func (n *Node) openDisk() (datadir.BootstrapRecord, error) {
 	owner := datadir.Owner{NodeID: n.cfg.ID, ClusterName: n.cfg.ClusterName, Namespace: n.cfg.Namespace,
 		Peers: toMembers(n.cfg.Peers), Join: n.cfg.Join}
 	if n.cfg.Host.OpenDisk == nil {
-		n.directory = datadir.Absolute(n.cfg.DataDir)
+		n.directory = filepath.Clean(workdir.Absolute(n.cfg.DataDir))
 		owner.LogStore = datadir.LogStore(n.cfg.LogStore)
 		return datadir.Claim(n.cfg.DataDir, owner)
 	}

@@ -8,11 +8,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestOpenRejectsInvalidSetup(t *testing.T) {
@@ -124,4 +126,28 @@ func TestCloseLeaksNoGoroutines(t *testing.T) {
 		acquire(t, h.client(), "a", "alice", sema.MinTimeout)
 	})
 	goleak.VerifyNone(t, before)
+}
+
+// It is not parallel, because the working directory belongs to the process.
+func TestNodeKeepsItsDirectoryAfterChdir(t *testing.T) {
+	home, elsewhere := t.TempDir(), t.TempDir()
+	t.Chdir(home)
+	inVirtualTime(t, func(t *testing.T) {
+		h := startDiskHarness(t, 1, func(cfg *cluster.Config) {
+			snapshotsOnRequest(cfg)
+			cfg.DataDir = "data"
+		})
+		held := acquire(t, h.leader(), "held", "alice", time.Hour)
+		testutil.Must(t, os.Chdir(elsewhere))
+		h.compactAfterWrites()
+		h.close("n1")
+		if strays, err := os.ReadDir(elsewhere); err != nil || len(strays) > 0 {
+			t.Errorf("the new working directory contains %v (error %v), want nothing", strays, err)
+		}
+		testutil.Must(t, os.Chdir(home))
+		h.start("n1")
+		if got := acquire(t, h.leader(), "held", "bob", time.Minute); got.Token != held.Token {
+			t.Errorf("the lock was lost: %+v", got)
+		}
+	})
 }

@@ -359,3 +359,21 @@ func TestOpenAcceptsPEMVariants(t *testing.T) {
 		t.Errorf("DER: %v", err)
 	}
 }
+
+func TestReloadAfterChdir(t *testing.T) {
+	ca := pkitest.New(t)
+	dir := newTLSDir(t)
+	dir.put(ca.Issue(nil), ca.PEM)
+	t.Chdir(dir.dir)
+	files, err := tlsfiles.Open(tlsfiles.Config{Cert: "cert.pem", Key: "key.pem", CA: "ca.pem", Use: tlsfiles.Node})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer files.Close()
+	before := files.Leaf()
+	t.Chdir(t.TempDir())
+	dir.put(ca.Issue(nil), ca.PEM)
+	if err := files.Reload(); err != nil || files.Leaf().Equal(before) {
+		t.Errorf("the renewed certificate was not loaded: %v", err)
+	}
+}

@@ -6,10 +6,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
-	"syscall"
 
 	"github.com/semanode/sema/internal/host/osfile"
+	"github.com/semanode/sema/internal/host/workdir"
 	"github.com/semanode/sema/internal/text/shellquote"
 )
 
@@ -20,20 +19,6 @@ const MissingMark = "data-missing"
 
 // ErrMissing reports that the data of a running node has disappeared.
 var ErrMissing = errors.New("the data directory was deleted or moved while the node was running")
-
-// Absolute returns a path of dir that stays valid if the program changes its working directory.
-// [filepath.Abs] would resolve ".." incorrectly if $PWD contains a symbolic link.
-func Absolute(dir string) string {
-	if runtime.GOOS == "windows" { // it resolves ".." lexically, and has a working directory for each drive
-		if absolute, err := filepath.Abs(dir); err == nil {
-			return absolute
-		}
-	}
-	if wd, err := syscall.Getwd(); err == nil && !filepath.IsAbs(dir) && !os.IsPathSeparator(dir[0]) {
-		dir = filepath.Join(wd, dir)
-	}
-	return filepath.Clean(dir)
-}
 
 // IsMissing reports whether node.json has disappeared from a directory that was claimed. Other errors, such as a
 // missing permission, do not show that any data is lost.
@@ -90,7 +75,7 @@ func CheckNotMarked(dir string) error {
 	if !hasMissingMark(dir) {
 		return nil
 	}
-	dir = Absolute(dir)
+	dir = filepath.Clean(workdir.Absolute(dir))
 	source := "OLD"
 	explanation := ", where OLD is the directory that has the data now"
 	if nested, found := findNestedData(dir); found {

@@ -1,0 +1,71 @@
+package workdir_test
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"testing"
+
+	"github.com/semanode/sema/internal/host/workdir"
+	"github.com/semanode/sema/internal/testutil"
+)
+
+func TestPinnedPathNamesTheSameFileAfterChdir(t *testing.T) {
+	root := t.TempDir()
+	testutil.Must(t, os.MkdirAll(filepath.Join(root, "a", "b", "c"), 0o700))
+	for _, dir := range []string{".", "a", "a/b", "a/b/c"} {
+		testutil.Must(t, os.WriteFile(filepath.Join(root, dir, "file"), nil, 0o600))
+	}
+	cases := map[string][]string{"a/b": {"file", "./file", "c/file", "../file", "../../file", "c/../file"}}
+	if runtime.GOOS != "windows" { // symbolic links need a privilege there
+		testutil.Must(t, os.Symlink(filepath.Join("a", "b"), filepath.Join(root, "link")))
+		cases["link"] = []string{"file", "../file", "../../link/../file"}
+		cases["."] = []string{"link/file", "link/../file", "./link/c/../../file"}
+	}
+	for dir, names := range cases {
+		for _, name := range names {
+			t.Chdir(filepath.Join(root, dir))
+			want, err := os.Stat(name)
+			testutil.Must(t, err)
+			pinned := workdir.PinFile(name)
+			t.Chdir(t.TempDir())
+			if got, err := pinned.Stat(); err != nil || !os.SameFile(got, want) {
+				t.Errorf("%s in %s is now another file, or fails with %v", name, dir, err)
+			}
+		}
+	}
+}
+
+func TestErrorsHaveTheConfiguredName(t *testing.T) {
+	file := workdir.PinFile("missing")
+	_, openErr := file.Open()
+	_, statErr := file.Stat()
+	for _, err := range []error{openErr, statErr} {
+		var pathErr *fs.PathError
+		if !errors.Is(err, fs.ErrNotExist) || !errors.As(err, &pathErr) || pathErr.Path != "missing" {
+			t.Errorf("got %v, want an error about \"missing\"", err)
+		}
+	}
+}
+
+func TestPinKeepsEmptyPath(t *testing.T) {
+	if got := workdir.Pin(""); got != "" {
+		t.Errorf("got %q, want no path", got)
+	}
+}
+
+func TestPinKeepsPathBelowClosedParent(t *testing.T) {
+	if runtime.GOOS == "windows" || os.Geteuid() == 0 {
+		t.Skip("permissions do not keep this user from entering a directory")
+	}
+	parent := t.TempDir()
+	testutil.Must(t, os.Mkdir(filepath.Join(parent, "work"), 0o700))
+	t.Chdir(filepath.Join(parent, "work"))
+	testutil.Must(t, os.Chmod(parent, 0))
+	defer func() { testutil.Must(t, os.Chmod(parent, 0o700)) }()
+	if got := workdir.Pin("data"); got != "data" {
+		t.Errorf("got %q, which this process cannot reach", got)
+	}
+}
