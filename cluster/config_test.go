@@ -32,7 +32,8 @@ func FuzzParsePeers(tf *testing.F) {
 func TestValidateReportsAllErrors(t *testing.T) {
 	err := cluster.Config{ID: "a b", RaftAddr: "nowhere", GRPCAddr: "x", ElectionTimeout: 1, WatchdogTimeout: -1,
 		Peers: []cluster.Peer{{ID: "n1", Addr: ":1"}, {ID: "n1", Addr: "h:0"}}}.Validate()
-	for _, field := range []string{"invalid id", "raft-addr", "grpc-addr", "data-dir", "election-timeout", "watchdog-timeout", `peers ":1"`, `peers "h:0"`, "unique IDs"} {
+	for _, field := range []string{"invalid id", "raft-addr", "grpc-addr", "data-dir", "election-timeout", "watchdog-timeout", `peers ":1"`,
+		`peers "h:0": want HOST:PORT with a port other than 0`, "unique IDs"} {
 		if err == nil || !strings.Contains(err.Error(), field) {
 			t.Errorf("the error does not mention %s: %v", field, err)
 		}

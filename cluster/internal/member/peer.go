@@ -96,9 +96,12 @@ func validateAddr(field, addr string, listens bool) error {
 	host, port, err := net.SplitHostPort(addr)
 	if err == nil {
 		n, err := strconv.ParseUint(port, 10, 16)
-		dialable := host != "" && n > 0
-		if err == nil && (listens || dialable) {
+		switch {
+		case err != nil:
+		case listens, host != "" && n > 0:
 			return nil
+		case host != "":
+			return Invalid(field, addr, "HOST:PORT with a port other than 0")
 		}
 	}
 	return Invalid(field, addr, "HOST:PORT")
