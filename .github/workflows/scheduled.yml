@@ -40,7 +40,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [readme, go-versions, python-versions, node-versions, java-versions, shedlock, race-full, soak,
+        steps: [readme, go-versions, go-pins, python-versions, node-versions, java-versions, shedlock, race-full, soak,
           soak-clients, suites, failpoint, mutations, detection, alerts, proxies, data-layers, web-chaos,
           spring-chaos, bench, docker, kubernetes, release, windows]
     steps:

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"runtime/debug"
 	"sync/atomic"
 	"time"
 
@@ -85,6 +86,9 @@ func (c Config) Bootstrap(members raft.Configuration) error {
 
 // New starts raft, which restores the newest snapshot.
 func New(c Config) (*Raft, error) {
+	if build, ok := debug.ReadBuildInfo(); ok {
+		warnOfUntestedRaft(c.Transport.cfg.Logger, build)
+	}
 	cache, err := raft.NewLogCache(logCacheSize, c.Store)
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -108,6 +109,34 @@ func TestInterruptedVote(t *testing.T) {
 			t.Error("the completed vote was not persisted")
 		}
 	})
+}
+
+// Whichever part of a vote raft writes first, the disk must get the same writes.
+func TestVoteIsWrittenInEitherOrder(t *testing.T) {
+	t.Parallel()
+	state := func(candidate string, term uint64) map[string]string {
+		return map[string]string{voteCandidateKey: candidate, voteTermKey: string(binary.BigEndian.AppendUint64(nil, term))}
+	}
+	want := []map[string]string{state("n2", 1), state("n2", 2), state("n3", 2), state("n3", 3)}
+	for _, termFirst := range []bool{true, false} {
+		disk := &recordingStore{current: state("n1", 1)}
+		store := &stableStore{StableStore: disk}
+		for i, candidate := range []string{"n2", "n3"} {
+			writes := []func() error{
+				func() error { return store.Set([]byte(voteCandidateKey), []byte(candidate)) },
+				func() error { return store.SetUint64([]byte(voteTermKey), uint64(2+i)) },
+			}
+			if termFirst {
+				slices.Reverse(writes)
+			}
+			for _, write := range writes {
+				testutil.Must(t, write())
+			}
+		}
+		if !slices.EqualFunc(disk.history, want, maps.Equal) {
+			t.Errorf("term first: %v: the disk went through %q, want %q", termFirst, disk.history, want)
+		}
+	}
 }
 
 // termObserver is a stable store that calls begins with each term before that is written.
