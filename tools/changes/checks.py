@@ -13,6 +13,9 @@ ROOT = Path()
 # The tests of the documentation, the layout and the mutations read files of every kind.
 REPOSITORY_TESTS = ["./internal/repotest", "./internal/mutation"]
 
+# Only the slow tests of this package cover some of its recovery rules, so a change runs all of them.
+GO_CLIENT = Path("client")
+
 JAVA_CLIENT = r"java/(src/|pom\.xml)"
 JAVA_PAGES = r"docs/(clients/java|clients/java-features|guides/spring)\.md"
 
@@ -75,8 +78,10 @@ def go_tests(files: set[str]) -> list[Check]:
     paths = {Path(file) for file in files}
     checks = []
     affected = affected_packages(ROOT, paths)
-    if affected.changed:
-        checks.append(Check(["go", "test", "-short", *patterns(affected.changed)]))
+    if short := [package for package in affected.changed if package != GO_CLIENT]:
+        checks.append(Check(["go", "test", "-short", *patterns(short)]))
+    if GO_CLIENT in affected.changed:
+        checks.append(Check(["go", "test", *patterns([GO_CLIENT])]))
     checks.append(Check(["go", "test", "-vet=off", *REPOSITORY_TESTS]))
     if affected.importers:
         checks.append(Check(["go", "test", "-short", "-vet=off", *patterns(affected.importers)]))

@@ -92,6 +92,13 @@ def test_change_selects_affected_go_tests(file: str, expected: list[str]) -> Non
     assert listed_tests() == expected
 
 
+def test_change_of_the_go_client_selects_its_slow_tests() -> None:
+    Path("client").mkdir()
+    Path("client/client.go").write_text("package client\n")
+    Path("ui/page.html").write_text("changed")
+    assert listed_tests() == ["go test -short ./ui", "go test ./client"]
+
+
 def test_deleted_package_selects_its_importers() -> None:
     subprocess.run(["git", "rm", "-rq", "base"], check=True)
     assert listed_tests() == ["go test -short -vet=off ./middle ./user"]
