@@ -3,40 +3,31 @@ package client
 import (
 	"context"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/credentials"
 
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// A program's interceptor may replace the outgoing metadata instead of adding to it. The keys that the client relies on
-// are therefore added by interceptors that run after the program's. The access token needs none, because gRPC adds
-// per-call credentials later still. A program that drops the trace context loses only its traces.
-
-// metadataOptions returns the options that add the client's metadata. They must follow [Config.DialOptions].
-func metadataOptions() []grpc.DialOption {
-	return []grpc.DialOption{grpc.WithChainUnaryInterceptor(markIDRequest), grpc.WithChainStreamInterceptor(requestKeepalives)}
-}
+// ownMetadata adds the metadata that the client relies on. A program's interceptor or stats handler may replace the
+// outgoing metadata instead of adding to it, so ownMetadata implements [credentials.PerRPCCredentials], which gRPC
+// calls after both. The access token is added in the same way. A program that drops the trace context loses only its traces.
+type ownMetadata struct{}
 
 // idRequestKey marks the context of a request for the cluster ID.
 type idRequestKey struct{}
 
-// markIDRequest adds [wire.IDOnlyKey] to a request for the cluster ID. Without it, a node denies the request of an identity
-// that lacks the read permission, and the client would follow the leader's address unchecked, as with an older node.
-func markIDRequest(ctx context.Context, method string, req, resp any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
-	opts ...grpc.CallOption) error {
+func (ownMetadata) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
 	if ctx.Value(idRequestKey{}) != nil {
-		ctx = metadata.AppendToOutgoingContext(ctx, wire.IDOnlyKey, "1")
+		// Without this key, a node denies the request of an identity that lacks the read permission. The client would
+		// then follow the leader's address unchecked, as it does with an older node.
+		return map[string]string{wire.IDOnlyKey: "1"}, nil
 	}
-	return invoke(ctx, method, req, resp, conn, opts...)
+	if info, _ := credentials.RequestInfoFromContext(ctx); info.Method == semav1.Watcher_Watch_FullMethodName {
+		// Without this key, a watch would not detect a frozen node behind a proxy.
+		return map[string]string{wire.KeepaliveKey: "1"}, nil
+	}
+	return nil, nil
 }
 
-// requestKeepalives adds [wire.KeepaliveKey] to a watch. Without it, a watch would not detect a frozen node behind a proxy.
-func requestKeepalives(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer,
-	opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	if method == semav1.Watcher_Watch_FullMethodName {
-		ctx = metadata.AppendToOutgoingContext(ctx, wire.KeepaliveKey, "1")
-	}
-	return open(ctx, desc, conn, method, opts...)
-}
+func (ownMetadata) RequireTransportSecurity() bool { return false }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
@@ -33,10 +34,24 @@ func replaceStreamMetadata(ctx context.Context, desc *grpc.StreamDesc, conn *grp
 	return open(replaceMetadata(ctx), desc, conn, method, opts...)
 }
 
-// replacingInterceptors has both ways in which a program can install interceptors that replace the metadata.
+// replacingStatsHandler runs after all interceptors.
+type replacingStatsHandler struct{}
+
+func (replacingStatsHandler) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context {
+	return replaceMetadata(ctx)
+}
+
+func (replacingStatsHandler) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context {
+	return ctx
+}
+func (replacingStatsHandler) HandleRPC(context.Context, stats.RPCStats)   {}
+func (replacingStatsHandler) HandleConn(context.Context, stats.ConnStats) {}
+
+// replacingInterceptors has each way in which a program can replace the metadata.
 var replacingInterceptors = map[string][]grpc.DialOption{
-	"single":  {grpc.WithUnaryInterceptor(replaceUnaryMetadata), grpc.WithStreamInterceptor(replaceStreamMetadata)},
-	"chained": {grpc.WithChainUnaryInterceptor(replaceUnaryMetadata), grpc.WithChainStreamInterceptor(replaceStreamMetadata)},
+	"single":        {grpc.WithUnaryInterceptor(replaceUnaryMetadata), grpc.WithStreamInterceptor(replaceStreamMetadata)},
+	"stats handler": {grpc.WithStatsHandler(replacingStatsHandler{})},
+	"chained":       {grpc.WithChainUnaryInterceptor(replaceUnaryMetadata), grpc.WithChainStreamInterceptor(replaceStreamMetadata)},
 }
 
 // unreadableNode treats every client as one without the read permission.
