@@ -14,7 +14,7 @@ from semanode._blocks import _caller
 from semanode._blocks._loss import CancelOnLoss
 from semanode._errors import InvalidRequest, LockLost
 from semanode._lock import Lock, _abandon_if_closed
-from semanode._runtime import _log
+from semanode._runtime import _log, _native
 from semanode._runtime._promise import DONE, Promise
 
 _NOTIFICATIONS = (LockLost, asyncio.CancelledError)
@@ -30,6 +30,8 @@ class Term:
         self._entry = lock._new_entry(None, sys._getframe(1), blocking=False)
         self._canceller: CancelOnLoss | None = None
         self._has_begun = False
+        self._loss_logged = _native.allocate_lock()
+        """The first thread that notices the loss takes it."""
         self.lease = self._entry.lease
 
     def is_leading(self) -> bool:
@@ -52,6 +54,7 @@ class Term:
         """Enter the lock, or raise the error of the request."""
         self._lock._activate(self._entry)
         self._has_begun = True
+        self.lease.ended.subscribe(self._log_loss)  # `lead` may miss the loss and never return
 
     def lead(self, lead: Callable[[Lock], object]) -> None:
         result = None
@@ -97,8 +100,16 @@ class Term:
         except BaseException as error:
             if not self._is_expected(error):
                 _log.log(logging.ERROR, "election %r: lead has failed", name, error=error)
-        if self.lease.lost and not self._closed.done:
-            _log.log(logging.WARNING, "election %r: the term has ended: %s", name, self.lease.loss())
+        self._log_loss()  # `lead` may notice a loss before the I/O thread does
+
+    def _log_loss(self) -> None:
+        """Log the loss of the lock, at most once. The close of the election does not count as a loss."""
+        if not self.lease.lost or self._closed.done:
+            return
+        is_first_call = self._loss_logged.acquire(False)
+        if is_first_call:
+            text = "election %r: the term has ended: leadership was lost: %s"
+            _log.log(logging.WARNING, text, self._lock.name, self.lease.loss())
 
     def _is_expected(self, error: BaseException) -> bool:
         """Report whether `lead` had to stop, and its error contains nothing but that notification."""

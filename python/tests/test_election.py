@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import itertools
+import logging
 import sys
 import threading
 from functools import partial
@@ -13,7 +14,7 @@ import pytest
 from support import PATIENCE, eventually, once, output_of
 
 import semanode
-from semanode._runtime import _clock, _timeouts
+from semanode._runtime import _clock, _log, _timeouts
 from semanode.testing import FakeCluster
 
 
@@ -68,6 +69,19 @@ def work(request):
     return Work(request.param)
 
 
+@pytest.fixture
+def logged(monkeypatch, name):
+    """The level and text of each message about the election `name`. Unlike `caplog`, it has them without delay."""
+    messages = []
+
+    def log(level, message, *args, **_):
+        if args[:1] == (name,):
+            messages.append((level, message % args))
+
+    monkeypatch.setattr(_log, "log", log)
+    return messages
+
+
 def fail(error, *_):
     raise error
 
@@ -112,6 +126,31 @@ async def test_task_is_cancelled_when_its_term_ends(end):
     await asyncio.sleep(0)
     assert tasks[0].cancelling() == 1
     await election.close()
+
+
+@pytest.mark.parametrize("end", [FakeCluster.lose, FakeCluster.revoke])
+async def test_loss_is_logged_once_while_lead_still_runs(work, end, name, logged):
+    fake = FakeCluster()
+    work.may_finish.clear()
+    async with fake.client().campaign(name, work.lead):
+        await work.term(1)
+        end(fake, name)
+        before_return = list(logged)
+        work.may_finish.set()
+        await work.term(2)
+    [(level, text)] = before_return
+    assert level == logging.WARNING
+    assert text.startswith(f"election {name!r}: the term has ended: leadership was lost: ")
+    assert logged == before_return
+
+
+async def test_close_and_stepping_down_log_nothing(client, work, name, logged):
+    async with client.campaign(name, work.lead):
+        await work.term(1)
+    terms = []
+    async with client.campaign(name, terms.append):
+        await eventually(lambda: len(terms) >= 2, "the candidate is elected again")
+    assert not logged
 
 
 @pytest.mark.parametrize("kind", [ConnectionError, semanode.Denied, semanode.LockLost, asyncio.CancelledError])
