@@ -45,7 +45,11 @@ class Election:
         self._runner: tuple[object, object] = _OWN_THREAD
         self._task: asyncio.Task[None] | None = None
         self._term: Term | None = None
-        self._was_elected = False
+        self._probation = Deadline.after(None)
+        """Until then, rejected credentials end the campaign. Afterwards, they may be in the middle of a rotation.
+
+        Only a term proves that they have worked, and a standby may never have one. Wrong ones are rejected at once.
+        """
         self._unused = UnusedWarning("an election from Client.campaign never started: enter its block, or call start()")
 
     def __repr__(self) -> str:
@@ -79,6 +83,7 @@ class Election:
             raise InvalidRequest("lead is a coroutine function: start the election in an event loop", name=self._name)
 
         self._process = _process.current()
+        self._probation = Deadline.after(_timeouts.CAMPAIGN_PROBATION)
         if is_async:
             self._runner = Caller.current().runner
         blocks = self._template._client._session().blocks
@@ -167,11 +172,11 @@ class Election:
                 raise
             _log.log(logging.WARNING, "election %r: retrying: %s", self._name, error)
             return False
-        self._was_elected = True
+        self._probation = Deadline.after(0)
         return True
 
     def _is_permanent(self, error: Exception) -> bool:
-        credentials_never_worked = isinstance(error, Unauthenticated) and not self._was_elected
+        credentials_never_worked = isinstance(error, Unauthenticated) and not self._probation.passed()
         io_thread_has_failed = _io_thread.loop().failed.done
         return isinstance(error, (InvalidRequest, Denied)) or credentials_never_worked or io_thread_has_failed
 

@@ -9,11 +9,13 @@ import logging
 import sys
 import threading
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
-from support import PATIENCE, eventually, once, output_of
+from support import PATIENCE, eventually, no_fault, once, output_of
 
 import semanode
+from semanode._leases import _deadline
 from semanode._runtime import _clock, _log, _timeouts
 from semanode.testing import FakeCluster
 
@@ -192,6 +194,33 @@ async def test_temporary_failure_is_retried(client, network, work, kind):
     work.on_start = step_down
     async with client.campaign("a", work.lead):
         await work.term(2)
+
+
+@pytest.fixture
+def skip_time(monkeypatch):
+    """Advances the clock of an election's deadlines, and no other clock."""
+    skipped = []
+    monkeypatch.setattr(_deadline, "_clock", SimpleNamespace(monotonic=lambda: _clock.monotonic() + sum(skipped)))
+    return skipped.append
+
+
+async def test_standby_outlasts_rejected_credentials_after_its_first_15_seconds(client, network, work, skip_time):
+    async def reject(call):
+        network.before = no_fault
+        skip_time(15)
+        raise semanode.Unauthenticated("rejected")
+
+    network.before = reject
+    async with client.campaign("a", work.lead):
+        await work.term(1)
+
+
+async def test_time_before_start_does_not_excuse_rejected_credentials(client, network, work, skip_time):
+    network.before = once(semanode.Unauthenticated("rejected"))
+    election = client.campaign("a", work.lead)
+    skip_time(3600)
+    with pytest.raises(semanode.Unauthenticated):
+        await ended(election.start())
 
 
 async def test_close_without_waiting_leaves_queue(client, network, work):

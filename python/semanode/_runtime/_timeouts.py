@@ -86,10 +86,12 @@ QUEUE_RENEWAL_INTERVAL = 1.0
 QUEUE_GRACE = 2.0
 """How long a single try waits for callers that pass through the queue."""
 
-# Elections. The Java client uses the same values.
+# Elections. The Java client uses the same interval and patience.
 
 CAMPAIGN_INTERVAL = 1.0
 """The least time between two requests of a candidate, in case its work returns or its request fails at once."""
+CAMPAIGN_PROBATION = 15.0
+"""Rejected credentials end a campaign only this soon after its start, and only before its first term."""
 RESIGN_PATIENCE = 20.0
 """How long closing an election waits for the leader's work and release."""
 
