@@ -16,6 +16,9 @@ final class Acquisition implements Watchdog.Dependent {
      * fails, errors may also arrive on other threads, before or after that result.
      */
     interface Receiver {
+        /** Reports that the cluster has confirmed a queue position. */
+        default void queued() {}
+
         void granted(Hold hold);
 
         void failed(SemaException error);
@@ -99,6 +102,7 @@ final class Acquisition implements Watchdog.Dependent {
     }
 
     void queued(Info holder) {
+        receiver.queued();
         limit.set(waitUntil, this::giveUp);
         Renewer own = session.heldUnder(holder.getToken());
         if (own != null) {

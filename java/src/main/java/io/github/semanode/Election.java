@@ -28,7 +28,8 @@ public final class Election implements AutoCloseable {
     private @Nullable Hold term;
     private boolean closed;
 
-    private boolean wasElected;
+    /** The campaign has had a queue position or a term, so a rejection of its credentials may be temporary. */
+    private boolean credentialsHaveWorked;
     /** Written before the latch opens. */
     private @Nullable Throwable failure;
 
@@ -128,13 +129,14 @@ public final class Election implements AutoCloseable {
 
     /** Returns null after an error that a retry may fix. */
     private @Nullable Hold acquire() throws InterruptedException {
+        Handoff handoff = new Handoff();
         try {
-            return lock.acquire();
+            return lock.acquire(Timeouts.NEVER, handoff);
         } catch (ClientClosedException | InvalidRequestException | DeniedException e) {
             throw e;
         } catch (SemaException e) {
-            boolean credentialsNeverWorked = e instanceof UnauthenticatedException && !wasElected;
-            if (credentialsNeverWorked) {
+            credentialsHaveWorked |= handoff.wasQueued();
+            if (e instanceof UnauthenticatedException && !credentialsHaveWorked) {
                 throw e;
             }
             Log.warn(describe("retrying: " + e.getMessage()));
@@ -147,7 +149,7 @@ public final class Election implements AutoCloseable {
             hold.undo();
             return;
         }
-        wasElected = true;
+        credentialsHaveWorked = true;
         try {
             RunningBlock.run(sema.threadHolds(), hold, task);
         } catch (LockLostException e) {

@@ -14,6 +14,12 @@ final class Handoff implements Acquisition.Receiver {
     private @Nullable Hold hold;
     private @Nullable SemaException error;
     private boolean abandoned;
+    private boolean wasQueued;
+
+    @Override
+    public synchronized void queued() {
+        wasQueued = true;
+    }
 
     @Override
     public void granted(Hold granted) {
@@ -63,6 +69,11 @@ final class Handoff implements Acquisition.Receiver {
         if (interrupted) {
             Thread.currentThread().interrupt();
         }
+    }
+
+    /** Reports whether the acquire has had a queue position. */
+    synchronized boolean wasQueued() {
+        return wasQueued;
     }
 
     synchronized void throwIfFailed() {
