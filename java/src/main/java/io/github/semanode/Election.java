@@ -3,6 +3,7 @@ package io.github.semanode;
 import static io.github.semanode.Timeouts.SECOND;
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
+import java.util.Optional;
 import java.util.concurrent.CountDownLatch;
 import org.jspecify.annotations.Nullable;
 
@@ -151,15 +152,29 @@ public final class Election implements AutoCloseable {
         }
         credentialsHaveWorked = true;
         try {
-            RunningBlock.run(sema.threadHolds(), hold, task);
+            RunningBlock.run(sema.threadHolds(), hold, this::runTask);
         } catch (LockLostException e) {
             if (!isClosed()) {
-                Log.warn(describe("the term has ended: " + e.getMessage()));
+                logEndOfTerm(hold, e);
             }
         } catch (Exception e) {
             Log.warn(describe("the leader's task has failed"), e);
         } finally {
             endTerm();
+        }
+    }
+
+    private @Nullable Object runTask(Hold hold) throws Exception {
+        hold.logOnLoss(this::describeLoss); // a task that ignores its interrupt may never return
+        return task.call(hold);
+    }
+
+    private void logEndOfTerm(Hold hold, LockLostException cause) {
+        boolean isOwnLock = cause.lockName().equals(Optional.of(hold.name()));
+        if (isOwnLock) {
+            hold.logOnce(cause); // only the release may have detected the loss
+        } else {
+            Log.warn(describe("the term has ended: " + cause.getMessage()));
         }
     }
 
@@ -176,6 +191,10 @@ public final class Election implements AutoCloseable {
 
     private synchronized boolean isClosed() {
         return closed;
+    }
+
+    private String describeLoss(LockLostException loss) {
+        return describe("the term has ended: " + loss.getMessage() + "; leadership is lost");
     }
 
     private String describe(String event) {

@@ -6,6 +6,7 @@ import java.util.List;
 import java.util.Objects;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
+import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -28,6 +29,7 @@ public final class Hold implements AutoCloseable {
     private final Renewer renewer;
     private final Lease lease;
     private final AtomicBoolean lossLogged = new AtomicBoolean();
+    private volatile Function<LockLostException, String> lossMessage = this::describeLoss;
     private volatile boolean done;
 
     Hold(Session session, LockOptions options, Renewer renewer) {
@@ -189,6 +191,19 @@ public final class Hold implements AutoCloseable {
         lease.onLoss(this::logOnce);
     }
 
+    /** Like {@link #logOnLoss()}, but replaces the message wherever this hold logs its loss. */
+    void logOnLoss(Function<LockLostException, String> message) {
+        lossMessage = message;
+        logOnLoss();
+    }
+
+    /** Logs a loss, unless this hold has logged one. */
+    void logOnce(LockLostException loss) {
+        if (lossLogged.compareAndSet(false, true)) {
+            Log.warn(lossMessage.apply(loss));
+        }
+    }
+
     /** Notifies the work that it should stop. The lock is still renewed until it is released. */
     void cancelWork() {
         lease.requestStop(Loss.CANCELED);
@@ -243,11 +258,9 @@ public final class Hold implements AutoCloseable {
         return this;
     }
 
-    private void logOnce(LockLostException loss) {
-        if (lossLogged.compareAndSet(false, true)) {
-            String progress = done ? "the work is done" : "the work may still be running";
-            Log.warn(progress + ", but " + loss.getMessage());
-        }
+    private String describeLoss(LockLostException loss) {
+        String progress = done ? "the work is done" : "the work may still be running";
+        return progress + ", but " + loss.getMessage();
     }
 
     /** A node omits the slots and the fence of an exclusive name, which are slot 0 and the token. */
