@@ -21,7 +21,7 @@ public final class Election implements AutoCloseable {
 
     private final Sema sema;
     private final NamedLock lock;
-    private final NamedLock.Block<?, ?> task;
+    private final NamedLock.Block<Boolean, ?> task;
     private final Thread thread;
     private final CountDownLatch ended = new CountDownLatch(1);
 
@@ -34,14 +34,14 @@ public final class Election implements AutoCloseable {
     /** Written before the latch opens. */
     private @Nullable Throwable failure;
 
-    private Election(Sema sema, NamedLock lock, NamedLock.Block<?, ?> task) {
+    private Election(Sema sema, NamedLock lock, NamedLock.Block<Boolean, ?> task) {
         this.sema = sema;
         this.lock = lock;
         this.task = task;
         this.thread = sema.session().threads().newThread("sema-election", this::run);
     }
 
-    static Election start(Sema sema, NamedLock lock, NamedLock.Block<?, ?> task) {
+    static Election start(Sema sema, NamedLock lock, NamedLock.Block<Boolean, ?> task) {
         Election election = new Election(sema, lock, task);
         sema.elections().add(election);
         election.thread.start();
@@ -146,6 +146,7 @@ public final class Election implements AutoCloseable {
     }
 
     private void lead(Hold hold) {
+        hold.managedBy("an election");
         if (!beginTerm(hold)) {
             hold.undo();
             return;
@@ -164,7 +165,7 @@ public final class Election implements AutoCloseable {
         }
     }
 
-    private @Nullable Object runTask(Hold hold) throws Exception {
+    private Boolean runTask(Hold hold) throws Exception {
         hold.logOnLoss(this::describeLoss); // a task that ignores its interrupt may never return
         return task.call(hold);
     }

@@ -10,7 +10,7 @@ import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One grant of a lock. The client renews it until {@link #close} is called or the lock is lost.
+ * One grant of a lock. The client renews it until {@link #close} or {@link #detach} is called, or the lock is lost.
  *
  * <p>A hold belongs to no thread, so any thread may check or close it.
  */
@@ -31,6 +31,8 @@ public final class Hold implements AutoCloseable {
     private final AtomicBoolean lossLogged = new AtomicBoolean();
     private volatile Function<LockLostException, String> lossMessage = this::describeLoss;
     private volatile boolean done;
+    /** Describes what relies on the lock until it releases it, if that is not the caller of an acquire. */
+    private volatile @Nullable String manager;
 
     Hold(Session session, LockOptions options, Renewer renewer) {
         this.session = session;
@@ -82,7 +84,7 @@ public final class Hold implements AutoCloseable {
      *
      * @throws LockLostException if the lock was lost, was revoked or has reached its maximum hold time, or if the
      *     client is closing
-     * @throws NotHeldException if the hold was closed
+     * @throws NotHeldException if the hold was closed or detached
      */
     public void check() {
         lease.check();
@@ -90,7 +92,7 @@ public final class Hold implements AutoCloseable {
 
     /**
      * Calls the listener when {@link #check} begins to throw a LockLostException, or at once if it does already. The
-     * listener runs on a thread of its own, and may block. It is not called if the hold is closed first.
+     * listener runs on a thread of its own, and may block. It is not called if the hold is closed or detached first.
      */
     public void onLost(Consumer<? super LockLostException> listener) {
         lease.onStop(Objects.requireNonNull(listener, "listener"));
@@ -100,7 +102,8 @@ public final class Hold implements AutoCloseable {
      * Records that the work has succeeded. Call it after the last fenced commit, so that a caller does not retry work
      * that took effect. The end of a block and {@link #close} then log a loss instead of throwing it.
      *
-     * <p>It does not release the lock. A loss still interrupts a block, and makes {@link #check} throw.
+     * <p>It does not release the lock. A loss still interrupts a block, and makes {@link #check} and {@link #detach}
+     * throw.
      */
     public void markDone() {
         done = true;
@@ -128,6 +131,40 @@ public final class Hold implements AutoCloseable {
         }
     }
 
+    /**
+     * Ends this hold and renews the lock for the last time, so that it stays held for one TTL. Pass its name and token
+     * to {@link Sema#touchToken} or {@link Sema#releaseToken}, in any process with the same identity.
+     *
+     * <p>It never releases the lock. Even if the last renewal fails, the client stops renewing, and {@link #close} and
+     * the end of a block do nothing. It also works on an interrupted thread, whose status it keeps.
+     *
+     * @throws LockLostException if the lock was lost, was revoked or has reached its maximum hold time, even after
+     *     {@link #markDone}
+     * @throws UnavailableException if no node can be reached within 10 s
+     * @throws OutcomeUnknownException if a node may have renewed the lock, but none confirms that within 10 s
+     * @throws NotHeldException if the hold was already closed or detached
+     * @throws InvalidRequestException if the hold belongs to a view, a transaction, a ShedLock job or an election. It
+     *     then stays valid.
+     */
+    public void detach() {
+        if (manager != null) {
+            String message = "cannot detach lock " + Text.quote(name()) + ", because " + manager
+                    + " relies on it: use a hold from acquire, run or call";
+            throw new InvalidRequestException(message, name());
+        }
+        lease.detach();
+        TokenCall lastRenewal;
+        try {
+            lease.throwIfLost();
+            lastRenewal = TokenCall.touch(session, name(), token());
+        } finally {
+            session.loop().submit(renewer::stop); // after the call has started, so that a closing client waits for it
+        }
+        if (renewer.isOtherGrant(lastRenewal.awaitGrant())) {
+            throw Loss.REPLACED.toException(name(), "");
+        }
+    }
+
     @Override
     public String toString() {
         return "Hold[" + name() + ", token " + token() + "]";
@@ -140,6 +177,11 @@ public final class Hold implements AutoCloseable {
 
     LockOptions options() {
         return options;
+    }
+
+    /** Makes {@link #detach} fail. The description, such as "an election", is for its message. */
+    void managedBy(String description) {
+        manager = description;
     }
 
     boolean isClosed() {

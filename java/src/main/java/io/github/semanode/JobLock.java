@@ -44,6 +44,7 @@ final class JobLock {
 
     /** Takes over a hold that the current thread has just acquired. */
     static SimpleLock start(Hold hold, LockConfiguration job) {
+        hold.managedBy("a ShedLock job");
         JobLock lock = new JobLock(hold, job.getName());
         synchronized (RUNNING) {
             RUNNING.add(lock);

@@ -35,7 +35,10 @@ final class Lease implements Watchdog.Dependent {
     private @Nullable Loss stopRequest;
 
     private String renewalFailure = "";
+    /** The holder has ended its use of the lock, in any way. */
     private boolean released;
+
+    private boolean detached;
 
     Lease(String lockName, Clock clock, Executor callbacks, long deadline) {
         this.lockName = lockName;
@@ -76,7 +79,15 @@ final class Lease implements Watchdog.Dependent {
             throw lost;
         }
         if (released) {
-            throw new NotHeldException("lock " + Text.quote(lockName) + " was released", lockName);
+            throw notHeld();
+        }
+    }
+
+    /** Throws what {@link #lossException} returns, if anything. */
+    synchronized void throwIfLost() {
+        LockLostException lost = lossException();
+        if (lost != null) {
+            throw lost;
         }
     }
 
@@ -122,6 +133,14 @@ final class Lease implements Watchdog.Dependent {
         boolean first = !released;
         released = true;
         return first;
+    }
+
+    /** Like {@link #release}, for a lock that stays held. It throws a NotHeldException after either method. */
+    synchronized void detach() {
+        if (!release()) {
+            throw notHeld();
+        }
+        detached = true;
     }
 
     synchronized void extend(long newDeadline) {
@@ -233,6 +252,11 @@ final class Lease implements Watchdog.Dependent {
 
     private void call(Consumer<Loss> listener, Loss reason) {
         callbacks.execute(() -> listener.accept(reason));
+    }
+
+    private NotHeldException notHeld() {
+        String event = detached ? "was detached" : "was released";
+        return new NotHeldException("lock " + Text.quote(lockName) + " " + event, lockName);
     }
 
     private synchronized LockLostException exception(Loss reason) {

@@ -108,7 +108,7 @@ final class Lookup implements Watchdog.Dependent {
         return "cannot get lock " + Text.quote(name) + ": " + reason;
     }
 
-    private static LockState.Holder holder(Info info) {
+    static LockState.Holder holder(Info info) {
         Timestamp time = info.getCreatedAt();
         Instant createdAt = Instant.ofEpochSecond(time.getSeconds(), time.getNanos());
         boolean finished = info.getSharing().getFinished();

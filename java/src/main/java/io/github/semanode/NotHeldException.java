@@ -1,6 +1,6 @@
 package io.github.semanode;
 
-/** The hold was already closed. */
+/** The hold was already closed or detached. */
 public final class NotHeldException extends SemaException {
     private static final long serialVersionUID = 1;
 

@@ -14,7 +14,7 @@ import org.jspecify.annotations.Nullable;
  * <p>The listener is called once, after at most {@link Timeouts#CLEANUP}. The request then continues in the background
  * until the lock must have expired.
  */
-final class Release extends Request {
+final class Release extends Request implements Session.FinalCall {
     enum Outcome {
         DONE,
         /** The lock had ended before the release. */
@@ -58,8 +58,8 @@ final class Release extends Request {
         new Release(session, options.name(), UNDO, key, listener).run(Math.max(options.ttl(), options.atLeast()));
     }
 
-    /** Ends the request without a result. */
-    void giveUp() {
+    @Override
+    public void giveUp() {
         finish(Outcome.UNCONFIRMED);
     }
 

@@ -12,7 +12,7 @@ import java.util.List;
 import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
-/** Renews one grant and maintains its lease, until the lease ends or the grant is released or undone. */
+/** Renews one grant and maintains its lease, until the lease ends or the grant is released, undone or detached. */
 final class Renewer {
     private final Session session;
     private final LockOptions options;
@@ -118,7 +118,8 @@ final class Renewer {
         }
     }
 
-    private void stop() {
+    /** Ends the renewals, and leaves the lock held. */
+    void stop() {
         confirmation = null;
         alarm.cancel();
         abandonOldest(pending.size());
@@ -131,7 +132,7 @@ final class Renewer {
 
     private void tick() {
         if (lease.isReleased()) {
-            return; // the holder's release is on its way to the loop
+            return; // the holder's release or detach is on its way to the loop
         }
         if (lease.hasEnded()) {
             end(Loss.LAPSED);
@@ -205,7 +206,7 @@ final class Renewer {
     }
 
     /** Tokens repeat in a cluster that is created again, but the time of a grant never changes. */
-    private boolean isOtherGrant(Info renewed) {
+    boolean isOtherGrant(Info renewed) {
         boolean comparable = grant.hasCreatedAt() && renewed.hasCreatedAt();
         return comparable && millis(grant.getCreatedAt()) != millis(renewed.getCreatedAt());
     }

@@ -54,9 +54,36 @@ public final class Sema implements AutoCloseable {
     }
 
     /**
+     * Renews a lock once, whichever process of the same identity acquired it; see {@link Hold#detach}. The caller must
+     * keep its own deadline. It also works on an interrupted thread, whose status it keeps.
+     *
+     * @return the holder. Tokens can repeat in a cluster that is created again, but a grant's creation time does not.
+     * @throws LockLostException if the lock has ended, was revoked or has reached its maximum hold time
+     * @throws UnavailableException if no node can be reached within 10 s
+     * @throws OutcomeUnknownException if a node may have renewed the lock, but none confirms that within 10 s
+     */
+    public LockState.Holder touchToken(String name, long token) {
+        TokenCall call = TokenCall.touch(session(), Text.checkName(name), token);
+        return Lookup.holder(call.awaitGrant());
+    }
+
+    /**
+     * Releases a lock, whichever process of the same identity acquired it; see {@link Hold#detach}. It also works on an
+     * interrupted thread, whose status it keeps.
+     *
+     * @return false if the lock had already ended, but true if a response was lost and a retry found the lock gone
+     * @throws UnavailableException if no node can be reached within 10 s
+     * @throws OutcomeUnknownException if a node may have released the lock, but none confirms that within 10 s
+     */
+    public boolean releaseToken(String name, long token) {
+        TokenCall call = TokenCall.release(session(), Text.checkName(name), token);
+        return call.awaitReleased();
+    }
+
+    /**
      * Cancels the waits, ends the elections and notifies the holders as after a loss. It then renews their locks until
-     * they are released or 20 s have passed, and waits up to 5 s more for releases that are in progress. It never
-     * releases a lock itself, because the work may still be running.
+     * they are released or 20 s have passed, and waits up to 5 s more for releases and calls by token that are in
+     * progress. It never releases a lock itself, because the work may still be running.
      *
      * <p>If the calling thread is interrupted, or is inside a listener, {@link NamedLock#call}, {@link NamedLock#run}
      * or a campaign of this client, the method returns at once and the client closes in the background.

@@ -154,6 +154,7 @@ public final class SemaLock implements Lock {
     }
 
     private void enter(Hold hold) {
+        hold.managedBy("a Lock view");
         ThreadHolds.Entry state = holds.add(ThreadHolds.Scope.VIEW, hold);
         countRead(state);
         if (interruptsOnLoss) {

@@ -38,6 +38,7 @@ public final class SemaTransactions {
             }
         }
         Hold hold = acquire(lock);
+        hold.managedBy("a transaction");
         ThreadHolds.Entry entry = holds.add(ThreadHolds.Scope.TRANSACTION, hold);
         TransactionSynchronizationManager.registerSynchronization(new ReleaseAfterCompletion(holds, entry));
         TransactionSynchronizationManager.registerSynchronization(new CheckBeforeCommit(hold));

@@ -10,11 +10,17 @@ import org.jspecify.annotations.Nullable;
 
 /** Everything that one loop has in progress, and the order in which that ends when the client closes. */
 final class Session implements Watchdog.Dependent {
+    /** A release or a call by token. A holder may end its work with one, so a client that is closing waits for it. */
+    interface FinalCall {
+        /** Ends the call without a result. */
+        void giveUp();
+    }
+
     private enum State {
         OPEN,
         /** Acquires fail. The locks are renewed until their holders release them. */
         WAITING_FOR_HOLDERS,
-        WAITING_FOR_RELEASES,
+        WAITING_FOR_FINAL_CALLS,
         CLOSED,
     }
 
@@ -34,7 +40,7 @@ final class Session implements Watchdog.Dependent {
 
     private final Set<Acquisition> acquisitions = new LinkedHashSet<>();
     private final Set<Renewer> held = new LinkedHashSet<>();
-    private final Set<Release> releases = new LinkedHashSet<>();
+    private final Set<FinalCall> finalCalls = new LinkedHashSet<>();
     private final Set<Lookup> lookups = new LinkedHashSet<>();
     /** An index of {@link #held}. It can be incomplete, because tokens repeat if the cluster is created again. */
     private final Map<Long, Renewer> heldByToken = new HashMap<>();
@@ -107,8 +113,8 @@ final class Session implements Watchdog.Dependent {
     }
 
     /** Returns false if the client can no longer send anything. */
-    boolean add(Release release) {
-        return state != State.CLOSED && releases.add(release);
+    boolean add(FinalCall call) {
+        return state != State.CLOSED && finalCalls.add(call);
     }
 
     void remove(Acquisition acquisition) {
@@ -126,8 +132,8 @@ final class Session implements Watchdog.Dependent {
         continueClosingLater();
     }
 
-    void remove(Release release) {
-        releases.remove(release);
+    void remove(FinalCall call) {
+        finalCalls.remove(call);
         continueClosingLater();
     }
 
@@ -186,17 +192,17 @@ final class Session implements Watchdog.Dependent {
 
     private void continueClosing() {
         if (state == State.WAITING_FOR_HOLDERS && held.isEmpty()) {
-            state = State.WAITING_FOR_RELEASES;
+            state = State.WAITING_FOR_FINAL_CALLS;
             closeTimeout.set(loop.now() + Timeouts.CLEANUP, this::finishClosing);
         }
-        if (state == State.WAITING_FOR_RELEASES && releases.isEmpty()) {
+        if (state == State.WAITING_FOR_FINAL_CALLS && finalCalls.isEmpty()) {
             finishClosing();
         }
     }
 
     private void finishClosing() {
         state = State.CLOSED;
-        List.copyOf(releases).forEach(Release::giveUp);
+        List.copyOf(finalCalls).forEach(FinalCall::giveUp);
         cluster.closeConnections("the client was closed");
         loop.stop();
         threads.stop();
