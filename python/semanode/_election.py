@@ -42,6 +42,8 @@ class Election:
         self._ended: Promise[None] = Promise()
         self._process: _process.Process | None = None
         """The process that has started the campaign."""
+        self._warned_in: _process.Process | None = None
+        """The forked process that has logged the warning of `is_leader`."""
         self._runner: tuple[object, object] = _OWN_THREAD
         self._task: asyncio.Task[None] | None = None
         self._term: Term | None = None
@@ -97,6 +99,9 @@ class Election:
 
     def is_leader(self) -> bool:
         """Report whether this candidate leads now. Any thread may call this. It reads the clock and sends nothing."""
+        if self._is_inherited():
+            self._warn_of_fork()
+            return False
         term = self._term
         return term is not None and term.is_leading()
 
@@ -136,6 +141,15 @@ class Election:
 
     def _is_inherited(self) -> bool:
         return self._process not in (None, _process.current())
+
+    def _warn_of_fork(self) -> None:
+        process = _process.current()
+        if self._warned_in == process:
+            return
+        self._warned_in = process
+        text = "election %r was started before a fork, so this process never leads: start it in each worker instead"
+        # Under gevent, `_log` would keep the message until this process waits for the client, which it may never do.
+        logging.getLogger("semanode").warning(text, self._name)
 
     def _is_over(self) -> bool:
         return self._closed.done or self._is_inherited()

@@ -341,16 +341,32 @@ async def test_is_leader_reads_the_clock(client, work, monkeypatch):
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="needs fork")
-def test_forked_child_is_not_the_leader():
+def test_forked_child_is_not_the_leader_and_warns_once():
     script = """
         with client.campaign("a", lambda lock: lock.lost.wait()) as election:
             while not election.is_leader():
                 time.sleep(0.01)
             if os.fork():
                 os.wait()
-            print(election.is_leader(), flush=True)
+            print(election.is_leader(), election.is_leader(), flush=True)
     """
-    assert output_of(script).split() == ["False", "True"]
+    warning, child, parent = output_of(script).splitlines()
+    assert warning.startswith("election 'a' was started before a fork")
+    assert (child, parent) == ("False False", "True True")
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="needs fork")
+def test_forked_child_warns_under_gevent_without_waiting():
+    pytest.importorskip("gevent")
+    script = """
+        election = client.campaign("a", id).start()
+        if not os.fork():
+            election.is_leader()
+            os._exit(0)
+        os.wait()
+        os._exit(0)
+    """
+    assert "before a fork" in output_of(script, prelude="from gevent import monkey; monkey.patch_all()")
 
 
 @pytest.mark.parametrize("option", ["wait", "permits", "weight", "shared", "one_of"])
