@@ -108,7 +108,8 @@ class Election:
     def close(self) -> Answer[None]:
         """Leave the election. A leader is notified as for a loss, and keeps its lock until `lead` has ended.
 
-        This takes effect at once. The result waits up to 20 s for the release, except inside `lead`.
+        This takes effect at once. The result waits up to 20 s for the release, except inside `lead`. If the program
+        exits without waiting for the result, the exit waits up to 2 s.
         """
         self._stop()
         return _Leaving(self)
@@ -273,7 +274,7 @@ class _Leaving(Answer[None]):
         self._election = election
         was_started_here = election._process == _process.current()
         self._can_end = was_started_here and not election._term_of_caller()
-        super().__init__(self._wait)
+        super().__init__(self._wait, delays_exit=True)
 
     def result(self) -> None:
         blocks_event_loop = self._election._runner == Caller.current().runner

@@ -369,6 +369,27 @@ def test_forked_child_warns_under_gevent_without_waiting():
     assert "before a fork" in output_of(script, prelude="from gevent import monkey; monkey.patch_all()")
 
 
+@pytest.mark.parametrize("last_line", ["election.close()", "atexit.register(election.close)"])
+def test_exit_waits_for_cleanup_and_release(cluster, name, last_line):
+    script = f"""
+        import atexit
+        semanode._runtime._io_thread.EXIT_PATIENCE = 30
+
+        def lead(lock):
+            lock.lost.wait()
+            for _ in range(20):
+                client.get(name).result()
+            print("cleaned up", flush=True)
+
+        election = client.campaign(name, lead, ttl=600).start()
+        while not election.is_leader():
+            time.sleep(0.01)
+        {last_line}
+    """
+    assert output_of(script, cluster.endpoints, name) == "cleaned up"
+    assert not semanode.Client(cluster.endpoints).lock(name).locked()
+
+
 @pytest.mark.parametrize("option", ["wait", "permits", "weight", "shared", "one_of"])
 def test_unsuitable_option_is_rejected(client, option):
     with pytest.raises(semanode.InvalidRequest, match=f"remove {option}"):
