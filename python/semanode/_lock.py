@@ -141,8 +141,8 @@ class Lock:
         blocks, and applies only to the innermost block of a reentrant lock. Raises `NotHeld` after the release, and
         in an executor's thread, which could outlive the block: call it in the block, after `future.result()`.
 
-        `check`, `to_thread` and token checks still raise. A loss also still cancels an `async with` block, which then
-        raises `LockLost`, so await nothing between this call and the end of the block.
+        `check`, `to_thread`, `detach` and token checks still raise. A loss also still cancels an `async with` block,
+        which then raises `LockLost`, so await nothing between this call and the end of the block.
         """
         if _caller.outlived(self):  # the object is shared, and any entry is that of its next holder
             raise NotHeld("the lock was released after this thread or task had started under it", name=self.name)
@@ -296,7 +296,7 @@ class Lock:
         """End an `acquire` like `release`, but leave the lock held for one TTL. Return its grant, for `Client.resume`.
 
         This renews the lock for the last time, and only logs a warning if there is no response or the lock turns out
-        to be revoked. Raises `LockLost` if the lock was lost before.
+        to be revoked. Raises `LockLost` if the lock was lost before, even after `mark_done`.
         """
         entry = self._entry_to_release(detach=True)
         self._exit(entry, None)
@@ -542,6 +542,8 @@ class Lock:
             text = "cannot detach a lock that a block, a thread or an outer acquire still uses"
             raise InvalidRequest(f"{text}: call detach() after a single acquire()", name=self.name)
         entry.lease.detaches = detach
+        if detach:  # the next step needs the lock, even if the work of this one is done
+            entry.done = False
         if entry.statement and entry.frame:  # a plain block may take over from `acquire`, as with `threading.RLock`
             decorated = entry.frame.f_globals is vars(_decorator)
             entry.statement.outer = [other for other in list(self._entries) if other.frame or decorated]

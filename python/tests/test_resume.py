@@ -13,10 +13,11 @@ from datetime import timedelta
 from functools import partial
 
 import pytest
-from support import cut, eventually, on_io_thread, output_of, wait_until
+from support import cut, eventually, held_elsewhere, no_fault, on_io_thread, output_of, wait_until
 
 import semanode
 from semanode import Client, InvalidRequest, LockLost, LockRevoked, Terms, fence
+from semanode._leases._lease import renewing
 from semanode._leases._nesting import Command
 from semanode._runtime import _timeouts
 from semanode._transport import _wire
@@ -31,6 +32,13 @@ def detached(client, name="a", **options):
 
 def is_free(client, name="a"):
     return client.get(name).result().free
+
+
+async def detach(lock, form):
+    return lock.detach() if form == "detach" else await lock.detach_async()
+
+
+both_forms = pytest.mark.parametrize("form", ["detach", "detach_async"])
 
 
 def advance_fence(lock):
@@ -218,6 +226,48 @@ def test_last_renewal_detects_recreated_cluster(client, network):
         on_io_thread(network.__init__)
         on_io_thread(lambda: network.advance(timedelta(seconds=1)))
         detached(client, wait=0)
+
+
+@both_forms
+@pytest.mark.parametrize(("end", "error"), [(FakeCluster.lose, LockLost), (FakeCluster.revoke, LockRevoked)])
+async def test_mark_done_does_not_hide_failed_detach(form, end, error):
+    fake = FakeCluster()
+    lock = fake.client().lock("a")
+    await lock.acquire_async()
+    lock.mark_done()
+    end(fake, "a")
+    with pytest.raises(error):
+        await detach(lock, form)
+
+
+@both_forms
+async def test_detach_after_mark_done_does_not_return_token_of_recreated_cluster(client, network, form):
+    lock = client.lock("a", ttl=600)
+    await lock.acquire_async()
+    lock.mark_done()
+    on_io_thread(network.__init__)
+    on_io_thread(lambda: network.advance(timedelta(seconds=1)))
+    other = held_elsewhere(Client(backend=network), "a", ttl=600)
+    assert other.token == lock.token
+    with pytest.raises(LockLost, match="another grant"):
+        await detach(lock, form)
+    other.release()  # raises if the detach has ended the other grant
+
+
+@both_forms
+async def test_detach_during_outage_warns_and_leaves_lock_to_next_step(client, network, name, form, endings, caplog):
+    lock = client.lock(name, ttl=600)
+    await lock.acquire_async()
+    lock.mark_done()
+    lease = lock._entry().lease
+    network.before = cut("renew")
+    hold = await detach(lock, form)
+    await eventually(lambda: f"{name!r} may not last" in caplog.text, "the warning")
+    assert on_io_thread(lambda: lease not in renewing)
+    network.before = no_fault
+    async with client.resume(name, hold.token) as step:
+        step.check()
+    assert not endings
 
 
 def test_lock_in_use_cannot_be_detached(client):
