@@ -6,6 +6,7 @@ import asyncio
 import contextvars
 import pickle
 import sys
+import threading
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -102,6 +103,45 @@ async def test_permits_from_acquire_are_not_declared(network: Recording, client:
         assert await declared() == await asyncio.create_task(declared()) == (("a", 2), ("pool", 3))
     permit.release()
     multi.release()
+
+
+def test_read_lock_is_declared_but_permit_only_in_a_block(network: Recording, client) -> None:
+    permit, reader = client.lock("permit", permits=3), client.lock("reader", shared=True)
+    assert permit.acquire() and reader.acquire()
+    with client.lock("block", permits=3), client.lock("inner"):
+        assert network.requests[-1].under == (("reader", 2), ("block", 3))
+    permit.release()
+    reader.release()
+
+
+@pytest.mark.parametrize("between", ["reentrant", "other cluster"])
+def test_deep_nesting_hides_no_lock(network: Recording, client: semanode.Client, between: str) -> None:
+    elsewhere = FakeCluster().client()
+    with client.lock("outer", also=["part"]), ExitStack() as stack:
+        for i in range(100):
+            lock = client.lock("tree", reentrant=True) if between == "reentrant" else elsewhere.lock(f"item/{i}")
+            stack.enter_context(lock)
+        with client.lock("inner"):
+            assert network.requests[-1].under[:2] == (("outer", 1), ("part", 1))
+        for name in "outer", "part":
+            with pytest.raises(semanode.SelfDeadlock):
+                client.lock(name).acquire(timeout=PATIENCE)
+
+
+def test_acquire_creates_no_parts_for_the_other_locks_of_its_thread(client: semanode.Client, monkeypatch) -> None:
+    examined = set()
+    thread = threading.get_ident()
+    parts = Request.parts.fget
+
+    def record(request: Request) -> tuple[semanode.Part, ...]:
+        if threading.get_ident() == thread:
+            examined.add(request.name)
+        return parts(request)
+
+    with client.lock("a"), client.lock("b"):
+        monkeypatch.setattr(Request, "parts", property(record))
+        with client.lock("inner"):
+            assert examined <= {"inner"}
 
 
 def test_command_is_declared_only_if_this_cluster_has_its_lock(network: Recording, client, monkeypatch) -> None:

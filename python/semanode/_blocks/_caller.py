@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 
 from semanode._blocks._statement import Statement
 from semanode._leases._lease import Lease
+from semanode._model import Part, Terms
 from semanode._runtime import _log, _native
 
 THREADS_INHERIT_CONTEXT = bool(getattr(sys.flags, "thread_inherit_context", False))
@@ -131,7 +132,14 @@ class Entry:
 
         This omits semaphore permits from `acquire()`, because a dispatcher hands them to workers, which release them.
         """
-        return [part.name for part in self.lease.request.parts if self.frame or part.shared or part.permits <= 1]
+        request = self.lease.request
+        if request.terms.also:
+            return [part.name for part in request.parts if self._stays_held(part)]
+        # Each acquire reads this for every lock of its caller, which may hold thousands, and creating parts is slow.
+        return [request.name] if self._stays_held(request.terms) else []
+
+    def _stays_held(self, mode: Part | Terms) -> bool:
+        return self.frame is not None or mode.shared or mode.permits <= 1
 
     def activate(self) -> None:
         """Record that the caller holds the lock."""
@@ -211,6 +219,10 @@ def blocked_by(caller: Caller, name: str, *, blocking: bool) -> list[Lease]:
     """Return the leases of a name that cannot be released while the caller waits."""
     leases = []
     for entry in in_context():
+        request = entry.lease.request
+        may_have_name = request.name == name or request.terms.also
+        if not may_have_name:  # the checks below are too slow for thousands of locks
+            continue
         # A holder without a task has started the caller's event loop.
         waits_with_caller = entry.caller.runner == caller.runner and entry.caller.task in (caller.task, None)
         if waits_with_caller and name in entry.enclosing_names:
