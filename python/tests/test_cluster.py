@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import os
+import pickle
 import re
 import socket
 import time
@@ -19,7 +20,7 @@ import pytest
 from nodes import Nodes
 from scripted import ScriptedNode, error
 
-from semanode import _endpoint, _settings
+from semanode import Client, _endpoint, _settings
 from semanode._backend import Attempt, Outcome, Request
 from semanode._errors import (
     Denied,
@@ -518,6 +519,23 @@ async def test_token_file_is_reloaded(tmp_path: Path) -> None:
             await backend.renew("x", 7)
             assert f"Authorization: Bearer {want}\r\n" in node.requests[-1]["head"]
         await backend.close()
+
+
+@pytest.mark.parametrize("credentials", [("token_file",), ("cert", "key")], ids=["token", "certificate"])
+def test_relative_paths_survive_change_of_directory(
+    tls_cluster: Nodes, name: str, credentials: tuple[str, ...], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sources = {**tls_cluster.tls, "token_file": tls_cluster.token_file}
+    files: dict[str, Any] = {option: option for option in ("ca", *credentials)}
+    for option in files:
+        (tmp_path / option).write_bytes(Path(sources[option]).read_bytes())
+    monkeypatch.chdir(tmp_path)
+    client = Client(tls_cluster.endpoints, **files)
+    (tmp_path / "elsewhere").mkdir()
+    monkeypatch.chdir("elsewhere")
+    prefix = "billing/" if "token_file" in files else "jobs/"
+    with pickle.loads(pickle.dumps(client)) as copy, copy.lock(prefix + name):  # a copy reads the files again
+        pass
 
 
 def test_certificates_are_reloaded(tls_cluster: Nodes, tmp_path: Path) -> None:
