@@ -195,7 +195,7 @@ public final class Election implements AutoCloseable {
     }
 
     private String describeLoss(LockLostException loss) {
-        return describe("the term has ended: " + loss.getMessage() + "; leadership is lost");
+        return describe("the term has ended: leadership was lost: " + loss.getMessage());
     }
 
     private String describe(String event) {
