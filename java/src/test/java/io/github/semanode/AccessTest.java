@@ -66,6 +66,19 @@ class AccessTest {
     }
 
     @Test
+    void callsByTokenReportRejectionsInsteadOfAnOutage() {
+        try (Sema known = builder().token(newToken).build();
+                Sema anonymous = builder().build()) {
+            assertThatExceptionOfType(DeniedException.class).isThrownBy(() -> known.touchToken("shipping/1", 1));
+            assertThatExceptionOfType(DeniedException.class).isThrownBy(() -> known.releaseToken("shipping/1", 1));
+            assertThatExceptionOfType(UnauthenticatedException.class)
+                    .isThrownBy(() -> anonymous.touchToken("billing/1", 1));
+            assertThatExceptionOfType(UnauthenticatedException.class)
+                    .isThrownBy(() -> anonymous.releaseToken("billing/1", 1));
+        }
+    }
+
+    @Test
     void denialEndsACampaign() {
         try (Sema sema = builder().token(newToken).build();
                 Election election = sema.lock("shipping/1").campaign(Hold::check)) {

@@ -182,6 +182,11 @@ final class LocalCluster implements AutoCloseable {
         processes.get(node).destroyForcibly().onExit().join();
     }
 
+    /** Deletes the data of a node that was killed. */
+    void deleteData(int node) {
+        delete(dir.resolve(id(node)));
+    }
+
     /** Starts a node that was killed. It does not wait, because the node may need others to become ready. */
     void restart(int node) throws IOException {
         processes.set(node, launch(node));
@@ -203,10 +208,13 @@ final class LocalCluster implements AutoCloseable {
         for (int i = 0; i < processes.size(); i++) {
             kill(i);
         }
-        if (!Files.exists(dir)) {
-            return;
+        if (Files.exists(dir)) {
+            delete(dir);
         }
-        try (Stream<Path> files = Files.walk(dir)) {
+    }
+
+    private static void delete(Path root) {
+        try (Stream<Path> files = Files.walk(root)) {
             for (Path file : files.sorted(Comparator.reverseOrder()).toList()) {
                 Files.delete(file);
             }

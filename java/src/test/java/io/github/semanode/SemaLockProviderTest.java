@@ -56,6 +56,16 @@ class SemaLockProviderTest {
     }
 
     @Test
+    void holdOfAJobCannotBeDetached() {
+        SimpleLock lock = lock(ofHours(1), ZERO);
+        Hold hold = SemaLockProvider.currentHold(job);
+        assertThatThrownBy(hold::detach).isInstanceOf(InvalidRequestException.class);
+        hold.check();
+        lock.unlock();
+        cluster.awaitFree(lockName);
+    }
+
+    @Test
     void crashCostsTheTtlInsteadOfLockAtMostFor() {
         SimpleLock lock = new SemaLockProvider(sema, "jobs/", ofSeconds(3))
                 .lock(config(ofDays(1), ZERO))

@@ -36,6 +36,15 @@ class SemaLockTest extends RealNodeFixture {
     }
 
     @Test
+    void holdOfAViewCannotBeDetached() {
+        view.lock();
+        assertThatThrownBy(view.hold()::detach).isInstanceOf(InvalidRequestException.class);
+        view.hold().check();
+        view.unlock();
+        cluster.awaitFree(name);
+    }
+
+    @Test
     void anotherThreadCanNeitherEnterNorUnlock() {
         view.lock();
         assertThat(Background.call(view::tryLock).result()).isFalse();

@@ -68,6 +68,16 @@ class SemaTransactionsTest {
     }
 
     @Test
+    void holdOfATransactionCannotBeDetached() {
+        inTransaction(() -> {
+            Hold hold = holdUntilCompletion(lock);
+            assertThatThrownBy(hold::detach).isInstanceOf(InvalidRequestException.class);
+        });
+        assertThat(events).containsExactly("commit");
+        cluster.awaitFree(name);
+    }
+
+    @Test
     void lossBeforeTheCommitRollsBack() {
         Runnable work = () -> {
             holdUntilCompletion(lock);

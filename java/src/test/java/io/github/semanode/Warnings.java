@@ -20,6 +20,10 @@ final class Warnings extends Handler implements AutoCloseable {
     /** Waits for the first message, and returns all so far. */
     List<String> await() {
         Await.until("a warning contains " + text, () -> !messages.isEmpty());
+        return messages();
+    }
+
+    List<String> messages() {
         return List.copyOf(messages);
     }
 
