@@ -12,6 +12,11 @@ import type { CampaignOptions, LockOptions } from "./types.js";
 /** The least time between two acquires, in case `lead` ends or the acquire fails at once. */
 const MIN_INTERVAL = 1000;
 const CLOSE_WAIT = 20_000;
+/**
+ * How long rejected credentials end a campaign that has had no term. Nodes reject wrong credentials at once, so those of
+ * an older campaign have probably worked. A lone waiter receives no confirmation that could prove it.
+ */
+const PROBATION = 15_000;
 
 /** One candidate's part in a leader election. It keeps the process alive, and its members can be destructured. */
 export interface Election extends AsyncDisposable {
@@ -37,8 +42,10 @@ export class Candidate implements Election {
   readonly #options: LockOptions;
   readonly #lead: Work<unknown>;
   readonly #closing = new AbortController();
+  readonly #began = monotonic();
   /** The lock of the current term, until its release has finished. */
   #term: HeldLock | undefined;
+  #warnedOfEnd = false;
   #wasElected = false;
   #ended = false;
 
@@ -99,7 +106,7 @@ export class Candidate implements Election {
       await this.#locks.run(this.#name, this.#options, (lock) => this.#runTerm(lock));
     } catch (error) {
       if (this.#closed) return;
-      if (this.#term) this.#warn(`the term has ended: ${messageOf(error)}`);
+      if (this.#term) this.#warnOfEnd(error);
       else if (this.#isPermanent(error)) throw error;
       else this.#warn(`retrying: ${messageOf(error)}`);
     } finally {
@@ -111,6 +118,7 @@ export class Candidate implements Election {
     if (this.#closed) return;
     this.#term = lock;
     this.#wasElected = true;
+    this.#watchForLoss(lock);
     try {
       await this.#lead.call(undefined, lock);
     } catch (error) {
@@ -120,10 +128,31 @@ export class Candidate implements Election {
     }
   }
 
+  /** Warns as soon as the lock is lost, because a `lead` that ignores its signal may never return. */
+  #watchForLoss(lock: HeldLock): void {
+    this.#warnedOfEnd = false;
+    const warnIfLost = () => {
+      const loss = lock.loss();
+      if (loss && !this.#closed) this.#warnOfEnd(loss);
+    };
+    lock.signal.addEventListener("abort", warnIfLost);
+    warnIfLost(); // the signal may have aborted already
+  }
+
   #isPermanent(error: unknown): boolean {
-    // Credentials that have worked may be in the middle of a rotation.
-    if (error instanceof UnauthenticatedError) return !this.#wasElected;
+    if (error instanceof UnauthenticatedError) {
+      // Credentials that have worked may be in the middle of a rotation.
+      const haveWorked = this.#wasElected || monotonic() - this.#began >= PROBATION;
+      return !haveWorked;
+    }
     return error instanceof InvalidRequestError || error instanceof DeniedError;
+  }
+
+  /** Reports why the current term has ended, at most once. */
+  #warnOfEnd(error: unknown): void {
+    if (this.#warnedOfEnd) return;
+    this.#warnedOfEnd = true;
+    this.#warn(`the term has ended: ${messageOf(error)} (leadership lost)`);
   }
 
   /** Reports any value that `lead` throws. It omits an error's other fields, which may contain credentials. */

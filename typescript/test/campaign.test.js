@@ -6,6 +6,8 @@ import { delay, inVirtualTime, now } from "./virtual.js";
 
 const sema = await import("../dist/esm/index.js");
 
+const REVOKED = 'election "leader": the term has ended: lock "leader" was revoked (leadership lost)';
+
 function scenario(name, body) {
   test(name, async (t) => {
     const warnings = [];
@@ -62,10 +64,24 @@ for (const error of [Object.assign(new Error("canceled"), { name: "CanceledError
     await delay(100);
     thread.revoke();
     await delay(1000);
-    assert.deepEqual(warnings, ['election "leader": the term has ended: lock "leader" was revoked']);
+    assert.deepEqual(warnings, [REVOKED]);
     assert.equal(isLeader(), true);
   });
 }
+
+scenario("each loss is logged at once and only once, even if lead ignores it", async ({ client, thread, warnings }) => {
+  client.campaign("leader", () => delay(5000));
+  await delay(100);
+  thread.revoke();
+  await delay(1);
+  assert.deepEqual(warnings, [REVOKED]);
+  await delay(6000);
+  assert.equal(thread.acquires.length, 2);
+  assert.deepEqual(warnings, [REVOKED]);
+  thread.revoke();
+  await delay(1);
+  assert.deepEqual(warnings, [REVOKED, REVOKED]);
+});
 
 scenario("the release and the next term wait until lead has ended", async ({ client, thread }) => {
   client.campaign("leader", stopsAfter(5000));
@@ -198,6 +214,27 @@ for (const name of ["Unavailable", "OutcomeUnknown", "LimitReached", "Upgrading"
     assert.deepEqual(warnings, ['election "leader": retrying: rejected']);
   });
 }
+
+scenario("rejected credentials end a standby's campaign in its first 15 s", async ({ client, thread }) => {
+  thread.script = ["queue"];
+  const { done } = client.campaign("leader", assert.fail);
+  await delay(14_999);
+  thread.reject(new sema.UnauthenticatedError("rejected"));
+  await delay(2000);
+  assert.deepEqual(thread.acquireTimes, [0]);
+  await assert.rejects(done, sema.UnauthenticatedError);
+});
+
+scenario("a standby outlasts rejected credentials after 15 s", async ({ client, thread, warnings }) => {
+  const rejected = new sema.UnauthenticatedError("rejected");
+  thread.script = ["queue", rejected];
+  const { isLeader } = client.campaign("leader", stopsAfter(0));
+  await delay(15_000);
+  thread.reject(rejected);
+  await delay(1500);
+  assert.equal(isLeader(), true);
+  assert.deepEqual(warnings, Array(2).fill('election "leader": retrying: rejected'));
+});
 
 scenario("a campaign continues after a failure of the worker thread", async ({ client, thread }) => {
   const { isLeader } = client.campaign("leader", stopsAfter(0));

@@ -51,6 +51,11 @@ export class FakeThread {
     post(["cutoff", "", id]);
   }
 
+  /** Fails the latest acquire, which must be waiting. */
+  reject(error) {
+    post(["failed", packError(error), this.acquires.at(-1).id]);
+  }
+
   crash() {
     worker.emit("exit");
   }
