@@ -18,6 +18,6 @@ export {
   UpgradingError,
 } from "./errors.js";
 export * as fence from "./fence/index.js";
-export type { AcquiredLock, Lock } from "./lock.js";
-export type { Work } from "./locks.js";
+export type { AcquiredLock, DetachableLock, Lock } from "./lock.js";
+export type { DetachableWork, Work } from "./locks.js";
 export type * from "./types.js";

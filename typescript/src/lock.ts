@@ -32,7 +32,7 @@ export interface Lock extends HeldPart, AsyncDisposable {
   readonly release: () => Promise<void>;
 }
 
-/** The lock that a client returns. Programs may implement `Lock` in their test doubles, so new members belong here. */
+/** A lock whose holder can declare its work done. Programs implement it in their test doubles, so it gains no members. */
 export interface AcquiredLock extends Lock {
   /**
    * Declares that the work has succeeded. Call it after the last commit. The release, including that of `withLock`, then
@@ -41,13 +41,33 @@ export interface AcquiredLock extends Lock {
   readonly markDone: () => void;
 }
 
-/** Releases a lock in the cluster, and calls `done` with false if the lock had already ended. */
-type SendRelease = (done: (intact: boolean) => void) => void;
+/** The lock that `lock`, `tryLock` and `withLock` provide. */
+export interface DetachableLock extends AcquiredLock {
+  /**
+   * Aborts the signal and renews the lock for the last time, so that it stays held for one TTL. Any process can then pass
+   * its token to `touchToken` or `releaseToken`.
+   *
+   * It rejects with a `LockLostError` if the lock was lost, even after `markDone`, and with another error if the cluster
+   * does not confirm the renewal within 10 s. In either case, the client neither renews nor releases the lock again.
+   * Further calls, `release` and the end of `withLock` send nothing, and have the same result.
+   */
+  readonly detach: () => Promise<void>;
+}
+
+/** The requests that end a lock. Each of them stops its renewal. */
+export interface Endings {
+  /** Releases the lock in the cluster, and calls `done` with false if the lock had already ended. */
+  release(done: (intact: boolean) => void): void;
+  /** Renews the lock for the last time, and rejects unless it is still held. */
+  detach(): Promise<void>;
+  /** Leaves the lock to expire. */
+  abandon(): void;
+}
 
 /** The key of what `fence.advance` reads from a lock. It is registered, so that it works across copies of the package. */
 export const FENCE_STATE = Symbol.for("semanode.fenceState");
 
-export class HeldLock implements AcquiredLock {
+export class HeldLock implements DetachableLock {
   readonly name: string;
   readonly token: bigint;
   readonly slots: readonly number[];
@@ -55,15 +75,17 @@ export class HeldLock implements AcquiredLock {
   readonly parts: readonly HeldPart[];
   readonly #fields: AcquireFields;
   readonly #lease: Lease;
-  readonly #send: SendRelease;
+  readonly #endings: Endings;
   /** The asynchronous context of the acquire, in which abort listeners run. */
   readonly #context = new AsyncResource("SemaLock");
   #controller: AbortController | undefined;
   #error: LockLostError | undefined;
+  /** The result of the release or the detach, once either has begun. */
   #released: Promise<void> | undefined;
+  #detached = false;
   #done = false;
 
-  constructor(grant: Grant, fields: AcquireFields, send: SendRelease) {
+  constructor(grant: Grant, fields: AcquireFields, endings: Endings) {
     const first = grant.parts[0];
     this.name = first.name;
     this.slots = first.slots;
@@ -72,7 +94,7 @@ export class HeldLock implements AcquiredLock {
     this.parts = grant.parts;
     this.#fields = fields;
     this.#lease = Lease.at(grant.slab as SharedArrayBuffer, grant.offset);
-    this.#send = send;
+    this.#endings = endings;
   }
 
   get signal(): AbortSignal {
@@ -87,8 +109,8 @@ export class HeldLock implements AcquiredLock {
     return !this.#released && !this.#error;
   }
 
-  get [FENCE_STATE](): { parts: Part[]; released: boolean } {
-    return { parts: partsOf(this.#fields), released: this.#released !== undefined };
+  get [FENCE_STATE](): { parts: Part[]; released: boolean; detached: boolean } {
+    return { parts: partsOf(this.#fields), released: this.#released !== undefined, detached: this.#detached };
   }
 
   readonly check = (): void => {
@@ -103,6 +125,12 @@ export class HeldLock implements AcquiredLock {
     const released = this.end();
     released.catch(() => {}); // a caller need not wait for the result
     return released;
+  };
+
+  readonly detach = (): Promise<void> => {
+    const detached = this.#detach();
+    detached.catch(() => {}); // a caller may leave the result to `withLock`
+    return detached;
   };
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -138,11 +166,37 @@ export class HeldLock implements AcquiredLock {
     };
     try {
       if (this.#lease.gone) finish(false);
-      else this.#send(finish);
+      else this.#endings.release(finish);
     } catch (error) {
       settle(error);
     }
     return this.#released;
+  }
+
+  #detach(): Promise<void> {
+    const lost = this.loss(undefined, recentLeaseTime()); // its listeners may release or detach the lock
+    if (this.#released) return this.#detached ? this.#released : Promise.reject(this.#reason());
+
+    // The lock counts as released before its signal aborts, so that no listener can release it.
+    this.#detached = true;
+    if (lost) {
+      this.#endings.abandon();
+      this.#released = Promise.reject(lost);
+    } else {
+      this.#released = this.#renewLast();
+      this.#abort();
+    }
+    return this.#released;
+  }
+
+  /** Sends the last renewal, and records a loss that only its response has shown. */
+  async #renewLast(): Promise<void> {
+    try {
+      await this.#endings.detach();
+    } catch (error) {
+      if (error instanceof LockLostError) this.lose(error);
+      throw error;
+    }
   }
 
   /** Records a loss that only the release has shown. The release began at the monotonic time `began`. */
@@ -171,7 +225,9 @@ export class HeldLock implements AcquiredLock {
   }
 
   #reason(): Error {
-    return this.#error ?? new NotHeldError(`lock ${JSON.stringify(this.name)} was released`, { lockName: this.name });
+    if (this.#error) return this.#error;
+    const ending = this.#detached ? "detached" : "released";
+    return new NotHeldError(`lock ${JSON.stringify(this.name)} was ${ending}`, { lockName: this.name });
   }
 
   #abort(): void {

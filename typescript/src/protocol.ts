@@ -33,6 +33,8 @@ export interface Grant {
   token: bigint;
   parts: [HeldPart, ...HeldPart[]];
   key: AttemptKey;
+  /** When the cluster granted the lock, in milliseconds since 1970, or 0 if that is unknown. */
+  createdAt: number;
   /** The position of the lease in `slab`, in bytes. */
   offset: number;
   /** The program's thread adds the slab, which is sent only once for all of its leases. */
@@ -50,6 +52,8 @@ export type Operation =
   /** Takes back a grant that the program never received, regardless of its minimum hold time. */
   | { op: "undo"; name: string; key: AttemptKey; lifetime: number }
   | { op: "renew"; name: string; token: string }
+  /** Renews a lock once, and fails with a LockLostError unless the grant from `createdAt` may still be used. */
+  | { op: "detach"; name: string; token: string; createdAt: number }
   | { op: "call"; method: "GET" | "POST"; path: string; fields: Fields; expect: string }
   /** Replies with the next event of a watch, which the first such operation opens under the ID `stream`. */
   | { op: "watch"; stream: number; prefix: string }

@@ -14,7 +14,7 @@ const LEASE = 9000;
 function winElection(sendRelease) {
   const { buffer: slab, byteOffset: offset } = Lease.until(leaseTime() + LEASE).cells;
   const part = { name: "leader", slots: [0], fence: "1" };
-  return new HeldLock({ token: 1n, parts: [part], slab, offset }, part, sendRelease);
+  return new HeldLock({ token: 1n, parts: [part], slab, offset }, part, { release: sendRelease });
 }
 
 virtual("a leader's signal is aborted once its lease has ended, without a notification", async () => {

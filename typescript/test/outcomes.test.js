@@ -89,7 +89,7 @@ async function lockAt(node) {
   const { hold, renewal } = await startAcquire(session);
   const { buffer: slab, byteOffset: offset } = renewal.lease.cells;
   const release = (done) => session.release(hold.name, hold.token, 30_000).then(done);
-  return new HeldLock({ token: hold.token, parts: [hold], slab, offset }, { name: hold.name }, release);
+  return new HeldLock({ token: hold.token, parts: [hold], slab, offset }, { name: hold.name }, { release });
 }
 
 virtual("a holder learns of a loss from its release", async () => {

@@ -38,6 +38,10 @@ function exclusiveNames(lock: Lock): string[] {
         "the lock is exclusive: use withLock(name, async (lock) => ...), and call fence.advance(tx, lock)",
     );
   }
+  if (state.detached) {
+    const message = `lock ${JSON.stringify(lock.name)} was detached: finish the transaction before detaching the lock`;
+    throw new NotHeldError(message, { lockName: lock.name });
+  }
   if (state.released) {
     const message = `lock ${JSON.stringify(lock.name)} was released: finish the transaction before releasing the lock`;
     throw new NotHeldError(message, { lockName: lock.name });

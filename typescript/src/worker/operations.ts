@@ -7,7 +7,9 @@ import type { AcquireRequest, Grant, Message, Operation } from "../protocol.js";
 import type { Change, HeldPart } from "../types.js";
 import { Acquire, type Acquired } from "./acquire.js";
 import type { Call } from "./call.js";
+import { detach } from "./detach.js";
 import { waitUntilFree } from "./free.js";
+import { creationTime } from "./renewal.js";
 import { post, postNow } from "./report.js";
 import type { Hold, Session } from "./session.js";
 import type { Sessions } from "./sessions.js";
@@ -100,7 +102,7 @@ export class Operations {
     }
     const parts: Grant["parts"] = [toPart(hold)];
     if (hold.also) parts.push(...hold.also.map(toPart));
-    const grant: Grant = { token: hold.token, parts, key, offset: byteOffset };
+    const grant: Grant = { token: hold.token, parts, key, createdAt: creationTime(hold), offset: byteOffset };
     this.#reply(["granted", grant, id]);
   }
 
@@ -114,6 +116,8 @@ export class Operations {
         return session.undo(operation.name, operation.key, operation.lifetime);
       case "renew":
         return session.renew(operation.name, BigInt(operation.token), { deadline: monotonic() + CALL_TIME, scope });
+      case "detach":
+        return detach(session, operation.name, BigInt(operation.token), operation.createdAt, scope);
       case "free":
         return awaitFree(session, operation, scope);
       case "sleep":

@@ -7,14 +7,15 @@ import { addSuspensionListener, removeSuspensionListener } from "./suspension.js
 import { pause, Scope } from "./sync.js";
 import { MAX_ADVANCE, renewalInterval, renewalSwitchTime } from "./timeouts.js";
 
-/** Reports whether two creation times prove that their grants differ. All clients compare whole milliseconds. */
-function differ(known: Date | undefined, seen: Date | undefined): boolean {
-  return isKnown(known) && isKnown(seen) && known.getTime() !== seen.getTime();
+/** Returns a grant's creation time, or 0 if it is absent, invalid or a zero value. */
+export function creationTime({ createdAt }: Hold): number {
+  const isKnown = createdAt instanceof Date && createdAt.getTime() > 0;
+  return isKnown ? createdAt.getTime() : 0;
 }
 
-/** Reports whether a time is neither absent, invalid nor a zero value. */
-function isKnown(time: unknown): time is Date {
-  return time instanceof Date && time.getTime() > 0;
+/** Reports whether two creation times prove that their grants differ. All clients compare whole milliseconds. */
+export function differ(known: number, seen: number): boolean {
+  return known !== 0 && seen !== 0 && known !== seen;
 }
 
 /** Renews one lock every third of its TTL, even while earlier renewals have no response, and reports its loss. */
@@ -109,8 +110,9 @@ export class Renewal {
     const switchTime = renewalSwitchTime(this.#ttl);
     const options = { kind: "scheduled renewal", deadline, scope, tries, mayStream: true, switchTime } as const;
     const { name, token } = this.#hold;
-    const { cutoff, createdAt } = await this.#session.renew(name, token, options);
-    if (differ(this.#hold.createdAt, createdAt)) this.lease.endAsReplaced();
+    const renewed = await this.#session.renew(name, token, options);
+    const { cutoff } = renewed;
+    if (differ(creationTime(this.#hold), creationTime(renewed))) this.lease.endAsReplaced();
     if (this.lease.replaced) throw new NotHeldError(lossError(name, "replaced").message, { lockName: name });
     if (cutoff) this.lease.cutOff(cutoff.reason, cutoff.renewableFor);
   }
