@@ -19,5 +19,5 @@ export {
 } from "./errors.js";
 export * as fence from "./fence/index.js";
 export type { AcquiredLock, DetachableLock, Lock } from "./lock.js";
-export type { DetachableWork, Work } from "./locks.js";
+export type { Work } from "./locks.js";
 export type * from "./types.js";
