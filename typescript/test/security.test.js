@@ -70,6 +70,23 @@ describe("a client of a secured node", { concurrency: true, timeout }, () => {
     return startProgram(t, "default-ca.js", [ca], variables).exited;
   });
 
+  for (const [identity, paths] of [
+    ["billing", { ca: "ca.pem", tokenFile: "billing.token" }],
+    ["jobs", { ca: "ca.pem", cert: "jobs.pem", key: "jobs-key.pem" }],
+  ]) {
+    it(`resolves the relative paths of ${identity} when it is created`, async () => {
+      const original = process.cwd();
+      let client;
+      process.chdir(dir);
+      try {
+        client = node.client(paths);
+      } finally {
+        process.chdir(original);
+      }
+      await client.withLock(`${identity}/relative`, () => {});
+    });
+  }
+
   it("is rejected without credentials", async () => {
     await assert.rejects(node.client({ ca }).lock("billing/none"), UnauthenticatedError);
   });
