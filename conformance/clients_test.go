@@ -55,8 +55,15 @@ func (s *scene) open(d *driver.Driver, endpoints []string) *client {
 }
 
 func (s *scene) openWithToken(d *driver.Driver, endpoints []string, accessToken string) *client {
+	return s.openWith(d, protocol.Command{Endpoints: endpoints, AccessToken: accessToken})
+}
+
+// openWith opens a client with the settings of a command.
+func (s *scene) openWith(d *driver.Driver, open protocol.Command) *client {
 	c := &client{scene: s, driver: d, id: s.uniqueID("client")}
-	s.must(d.Send(protocol.Command{Op: protocol.OpOpen, Client: c.id, Endpoints: endpoints, AccessToken: accessToken}))
+	open.Op = protocol.OpOpen
+	open.Client = c.id
+	s.must(d.Send(open))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.clients = append(s.clients, c)

@@ -54,6 +54,10 @@ func TestConformance(t *testing.T) {
 		t.Parallel()
 		testElection(t, node, drivers)
 	})
+	t.Run("Handover", func(t *testing.T) {
+		t.Parallel()
+		testHandover(t, node, drivers)
+	})
 	for _, sc := range slices.Concat(recoveryScenarios(), scenarios) {
 		for _, d := range drivers {
 			t.Run(sc.name+"/"+d.Name, func(t *testing.T) {

@@ -49,10 +49,7 @@ func (s *scene) startCandidates(drivers []driver.Config) []candidate {
 	var last driver.Config
 	for _, i := range s.rand.Perm(len(drivers)) {
 		config := drivers[i]
-		if config.RejectHTTP2 { // the candidates share their proxies
-			continue
-		}
-		if d := s.startDriverWith(config); d.Supports(protocol.FeatureCampaign) {
+		if d := s.startIfSupported(config, protocol.FeatureCampaign); d != nil {
 			candidates = append(candidates, candidate{config.Name, d})
 			last = config
 		}

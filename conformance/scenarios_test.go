@@ -43,6 +43,7 @@ func guardedBehind(balancers int) nodes.Config {
 var scenarios = []scenario{
 	{name: "Certificates", run: certificates, requires: features{protocol.FeatureTLS}},
 	{name: "LockAcrossSteps", run: lockAcrossSteps, target: nodes.Leader, requires: features{protocol.FeatureResume}},
+	{name: "StandbyRejectedToken", run: standbyRejectedToken, cluster: guarded, requires: features{protocol.FeatureCampaign, protocol.FeatureAccessToken}},
 	{name: "SlowRenewals", run: slowRenewals},
 	{name: "FullNode", run: fullNode},
 	{name: "ManyLocks", run: manyLocks, target: nodes.Leader},
@@ -86,6 +87,7 @@ var scenarios = []scenario{
 	{name: "PausedHolderSignal", run: pausedHolderSignal, requires: features{protocol.FeatureBlocks}},
 	{name: "ReleaseRetriedAfterLoss", run: releaseRetriedAfterLoss},
 	{name: "ForcedRelease", run: forcedRelease},
+	{name: "LeaderMissesLoss", run: leaderMissesLoss, requires: features{protocol.FeatureCampaign}},
 
 	{name: "MaximumHold", run: maximumHold, requires: features{protocol.FeatureCutoff}},
 	{name: "Revocation", run: revocation(0), requires: features{protocol.FeatureCutoff}},

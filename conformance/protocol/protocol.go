@@ -30,6 +30,9 @@ const (
 	OpWatch    Op = "watch"    // watch all locks, and close the watch during a read; requires FeatureWatch
 	OpPing     Op = "ping"     // respond from where the blocks run; requires FeaturePing
 	OpShutdown Op = "shutdown" // run the client's documented shutdown sequence, and exit
+
+	OpTouchToken   Op = "touch-token"   // renew a lock by its token; requires FeatureHandover
+	OpReleaseToken Op = "release-token" // release a lock by its token; requires FeatureHandover
 )
 
 // Command is a message from the suite to a driver.
@@ -40,6 +43,7 @@ type Command struct {
 
 	Endpoints   []string `json:"endpoints,omitempty"`   // open
 	AccessToken string   `json:"accessToken,omitempty"` // open; requires FeatureAccessToken
+	Logger      bool     `json:"logger,omitempty"`      // open: add a logger, if the client logs little without one
 	From        string   `json:"from,omitempty"`        // copy: the original client
 
 	CA         string `json:"ca,omitempty"`         // open: the path of a CA file, which enables TLS; requires FeatureTLS
@@ -59,8 +63,9 @@ type Command struct {
 	OneOf []string `json:"oneOf,omitempty"` // acquire: the members of a pool whose queue is Name; requires FeaturePool
 
 	Resume uint64 `json:"resume,omitempty,string"` // acquire: the token of a lock to resume instead; requires FeatureResume
+	Token  uint64 `json:"token,omitempty,string"`  // touch-token, release-token
 
-	Block Block `json:"block,omitempty"` // acquire
+	Block Block `json:"block,omitempty"` // acquire, campaign
 
 	WindDown   Micros `json:"windDown,omitempty"`   // acquire: zero is the client's default; requires FeatureWindDown
 	CheckEvery Micros `json:"checkEvery,omitempty"` // acquire: see [Command.Interval]
@@ -80,7 +85,8 @@ const (
 	BlockBackground Block = "background" // leaves work behind that continues until the client stops it
 	BlockGraceful   Block = "graceful"   // reports EventStopping at a shutdown, and continues until OpRelease
 	BlockReentering Block = "reentering" // first waits for its own lock, until the client reports the deadlock
-	BlockDetaching  Block = "detaching"  // detaches the lock at once; requires FeatureResume
+	BlockDetaching  Block = "detaching"  // detaches the lock at once; requires FeatureResume or FeatureHandover
+	BlockIgnoring   Block = "ignoring"   // only for a campaign: a term ignores its notification, and continues until OpRelease
 )
 
 // Part is one name of a multi-lock.
@@ -176,6 +182,7 @@ const (
 	FeaturePromptLoss  Feature = "prompt-loss"  // after a loss, a block's result does not wait for a slow release
 	FeatureCampaign    Feature = "campaign"     // the campaign command
 	FeatureResume      Feature = "resume"       // a lock can be detached, and resumed by its token
+	FeatureHandover    Feature = "handover"     // a lock can be detached, and renewed and released by its token
 )
 
 // WarningsEnv is set for a driver that must copy its client's warnings to standard error. Others may do so too.

@@ -42,6 +42,12 @@ type Resumer interface {
 	Resume(ctx context.Context, a *Acquisition) Event
 }
 
+// TokenUser is a [Client] with [FeatureHandover].
+type TokenUser interface {
+	// UseToken performs an OpTouchToken or an OpReleaseToken, and returns the fields of its EventEnded.
+	UseToken(cmd Command) Event
+}
+
 // ReadTime is how long an OpWatch lets its last read wait before it closes the watch.
 const ReadTime = 100 * time.Millisecond
 
@@ -132,6 +138,11 @@ func (l *loop) execute(in io.Reader) error {
 		case OpCancel:
 			l.running[cmd.ID].cancel()
 			l.running[cmd.ID].leave()
+		case OpTouchToken, OpReleaseToken:
+			ended := l.clients[cmd.Client].(TokenUser).UseToken(cmd)
+			ended.Type = EventEnded
+			ended.ID = cmd.ID
+			l.emit(ended)
 		case OpWatch:
 			watched := Event{Type: EventWatched}
 			if err := l.clients[cmd.Client].(Watcher).Watch(); err != nil {

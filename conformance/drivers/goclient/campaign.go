@@ -37,6 +37,9 @@ func (c goClient) Campaign(a *protocol.Acquisition) error {
 
 func lead(term context.Context, token uint64, a *protocol.Acquisition) {
 	a.Acquired(token, protocol.Now())
+	if a.Block == protocol.BlockIgnoring {
+		term = context.WithoutCancel(term)
+	}
 	confirmed, notified := checkUntil(a.Leave, a.Interval(), isDone(term))
 	result := protocol.Failed
 	if notified {

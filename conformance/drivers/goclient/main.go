@@ -13,6 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/conformance/protocol"
@@ -51,13 +53,16 @@ func optionalFeatures(c protocol.Client) (features []protocol.Feature) {
 		features = append(features, protocol.FeatureCampaign)
 	}
 	if _, ok := c.(protocol.Resumer); ok {
-		features = append(features, protocol.FeatureResume)
+		features = append(features, protocol.FeatureResume, protocol.FeatureHandover)
 	}
 	return features
 }
 
 func newClient(open protocol.Command) (*client.Client, error) {
 	config := client.Config{Endpoints: open.Endpoints, Token: open.AccessToken}
+	if open.Logger {
+		config.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Warn})
+	}
 	if open.CA != "" {
 		files, err := tlsfiles.Open(tlsfiles.Config{Use: tlsfiles.Client, CA: open.CA, Cert: open.Cert, Key: open.Cert})
 		if err != nil {

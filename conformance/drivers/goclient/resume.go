@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/conformance/protocol"
 )
@@ -31,4 +32,24 @@ func (c goClient) Resume(ctx context.Context, a *protocol.Acquisition) protocol.
 	b.run(lock.Context(), lock.Token(), a)
 	loss := context.Cause(lock.Context())
 	return b.ended(errors.Join(loss, lock.Detach(ctx)))
+}
+
+// UseToken implements [protocol.TokenUser].
+func (c goClient) UseToken(cmd protocol.Command) protocol.Event {
+	var err error
+	held := true
+	if cmd.Op == protocol.OpTouchToken {
+		_, err = c.client.TouchToken(context.Background(), cmd.Name, cmd.Token)
+	} else {
+		held, err = c.client.ReleaseToken(context.Background(), cmd.Name, cmd.Token)
+	}
+	switch {
+	case errors.Is(err, sema.ErrNotHeld), errors.Is(err, sema.ErrNotFound):
+		return protocol.Event{Outcome: protocol.Lost}
+	case err != nil:
+		return protocol.Event{Outcome: protocol.Failed, Error: err.Error()}
+	case !held:
+		return protocol.Event{Outcome: protocol.Lost}
+	}
+	return protocol.Event{Outcome: protocol.Released}
 }

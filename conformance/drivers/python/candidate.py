@@ -42,7 +42,8 @@ class Candidate:
     def _lead(self, lock: semanode.Lock) -> None:
         term = Acquisition(self._command, lock)
         term.entered()
-        while not lock.lost.wait(term.interval):
+        is_notified = threading.Event().wait if term.block == "ignoring" else lock.lost.wait
+        while not is_notified(term.interval):
             self._work(term)
         time.sleep(self._cleanup_time)
         term.term_ended("canceled")
@@ -53,7 +54,7 @@ class Candidate:
         try:
             while True:
                 self._work(term)
-                await asyncio.sleep(term.interval)
+                await _pause(term)
         except asyncio.CancelledError:
             await asyncio.sleep(self._cleanup_time)
             term.term_ended("canceled")
@@ -65,3 +66,11 @@ class Candidate:
             self._must_fail.clear()
             term.term_ended("failed")
             raise RuntimeError("the suite made this term fail")
+
+
+async def _pause(term: Acquisition) -> None:
+    try:
+        await asyncio.sleep(term.interval)
+    except asyncio.CancelledError:
+        if term.block != "ignoring":
+            raise

@@ -31,7 +31,7 @@ def _shared_features() -> tuple[str, ...]:
     if hasattr(semanode.Client, "campaign"):
         features.append("campaign")
     if hasattr(semanode.Client, "resume"):
-        features.append("resume")
+        features += ["resume", "handover"]
     return tuple(features)
 
 
@@ -94,6 +94,9 @@ class Driver(abc.ABC):
                     self.release(command["id"])
                 case "cancel":
                     self.cancel(command["id"])
+                case "touch-token" | "release-token":
+                    is_held = _use_token(self._clients[command["client"]], command)
+                    emit("ended", id=command["id"], outcome="released" if is_held else "lost")
                 case "ping":
                     self.ping()
                 case "slew":
@@ -157,6 +160,19 @@ def _lock_options(command: Command) -> dict[str, Any]:
     if "also" in command:
         options["also"] = [semanode.Part(**part) for part in command["also"]]
     return options
+
+
+def _use_token(client: semanode.Client, command: Command) -> bool:
+    """Renew or release a lock by its token, and return whether the lock was held."""
+    name = command["name"]
+    token = int(command["token"])
+    if command["op"] == "release-token":
+        return client.release_token(name, token).result()
+    try:
+        client.touch_token(name, token).result()
+    except semanode.NotHeld:
+        return False
+    return True
 
 
 def _open(command: Command) -> semanode.Client:

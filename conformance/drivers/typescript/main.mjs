@@ -1,12 +1,14 @@
 // The conformance driver for the TypeScript client. Usage: main.mjs PATH-OF-INDEX.JS
+import { existsSync, readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import clock from "./clock.cjs";
 
+const packageURL = pathToFileURL(process.argv[2]);
 // The package binds its clock functions when it loads, so it has to load after clock.cjs.
 /** @type {typeof import("../../../typescript/dist/index.js")} */
-const semanode = await import(pathToFileURL(process.argv[2]).href);
+const semanode = await import(packageURL.href);
 
 /**
  * @typedef {InstanceType<typeof semanode.Client>} Client
@@ -24,7 +26,7 @@ const semanode = await import(pathToFileURL(process.argv[2]).href);
  * @property {number} [windDown]
  * @property {number} [checkEvery]
  * @property {{ name: string, permits?: number }[]} [also]
- * @property {"signal" | "background" | "graceful" | "reentering"} [block]
+ * @property {"signal" | "background" | "graceful" | "reentering" | "detaching" | "ignoring"} [block]
  */
 
 const FEATURES = [
@@ -45,6 +47,9 @@ const FEATURES = [
   "access-token",
 ];
 if ("campaign" in semanode.Client.prototype) FEATURES.push("campaign"); // an older package lacks it
+// Only a lock has `detach`, so the driver looks for its type.
+const types = new URL("node_modules/semanode/dist/cjs/index.d.ts", packageURL);
+if (existsSync(types) && readFileSync(types, "utf8").includes("DetachableLock")) FEATURES.push("handover");
 /** Milliseconds between two checks of a held lock, by default. */
 const CHECK_INTERVAL = 10;
 /** Milliseconds for which the last read of a watch waits before the watch is closed. */
@@ -134,6 +139,22 @@ async function watch(client) {
   await closed;
 }
 
+/**
+ * Renews or releases a lock by its token, and resolves with whether the lock was held.
+ * @param {Client} client
+ * @param {{ op: string, name: string, token: string }} command
+ */
+async function useToken(client, { op, name, token }) {
+  if (op === "release-token") return await client.releaseToken(name, BigInt(token));
+  try {
+    await client.touchToken(name, BigInt(token));
+    return true;
+  } catch (error) {
+    if (error instanceof semanode.NotHeldError) return false;
+    throw error;
+  }
+}
+
 /** Runs one acquire and its block with `withLock`, and reports them to the suite. */
 class Acquisition {
   #controller = new AbortController();
@@ -160,12 +181,14 @@ class Acquisition {
       windDown: milliseconds(windDown),
       signal: this.#controller.signal,
     };
-    const result = await client
-      .withLock(name, options, (lock) => this.#block(client, command, lock))
-      .then(
-        () => ({ outcome: "released" }),
-        (error) => ({ outcome: this.#outcome(error), reason: error.reason, error: String(error) }),
-      );
+    const running =
+      command.block === "detaching"
+        ? this.#detach(id, client.lock(name, options))
+        : client.withLock(name, options, (lock) => this.#block(client, command, lock));
+    const result = await running.then(
+      () => ({ outcome: "released" }),
+      (error) => ({ outcome: this.#outcome(error), reason: error.reason, error: String(error) }),
+    );
     await this.#background;
     emit("ended", { id, confirmed: this.#confirmed, at: this.#left, ...result });
   }
@@ -178,6 +201,17 @@ class Acquisition {
     blockEventLoop(BUSY_BEFORE_CANCEL);
     this.#controller.abort();
     this.release();
+  }
+
+  /**
+   * @param {string} id
+   * @param {Promise<import("../../../typescript/dist/index.js").DetachableLock>} acquiring
+   */
+  async #detach(id, acquiring) {
+    const lock = await acquiring;
+    emit("acquired", { id, token: String(lock.token), at: clock.now() });
+    await lock.detach();
+    await lock.release(); // as the end of a scope would. It must do nothing.
   }
 
   /**
@@ -246,12 +280,14 @@ class Acquisition {
 /** Runs a campaign until SIGTERM, and reports each term to the suite. */
 class Candidate {
   #mustFail = false;
+  #ignoresSignal = false;
 
   /**
    * @param {Client} client
    * @param {Acquire} command
    */
-  async run(client, { id, name, owner, ttl, windDown }) {
+  async run(client, { id, name, owner, ttl, windDown, block }) {
+    this.#ignoresSignal = block === "ignoring";
     const options = { owner, ttl: milliseconds(ttl), windDown: milliseconds(windDown) ?? 0 };
     const election = client.campaign(name, options, (lock) => this.#lead(id, lock, options.windDown / 2));
     process.once("SIGTERM", () => election.close());
@@ -274,7 +310,7 @@ class Candidate {
     let confirmed = 0;
     while (!this.#mustFail) {
       const now = clock.now(); // read first, so that a delay cannot make a correct client look late
-      if (signal.aborted) {
+      if (signal.aborted && !this.#ignoresSignal) {
         await sleep(cleanupTime);
         emit("ended", { id, outcome: "canceled", confirmed, at: clock.now() });
         throw new Error("canceled"); // like libraries that replace the signal's reason
@@ -340,6 +376,12 @@ for await (const line of createInterface({ input: process.stdin })) {
     case "cancel":
       acquisitions[command.id].cancel();
       break;
+    case "touch-token":
+    case "release-token": {
+      const isHeld = await useToken(clients[command.client].client, command);
+      emit("ended", { id: command.id, outcome: isHeld ? "released" : "lost" });
+      break;
+    }
     case "ping":
       emit("pong", {});
       break;

@@ -138,7 +138,7 @@ func (d *Driver) Send(cmd protocol.Command) error {
 	return d.encoder.Encode(cmd)
 }
 
-// Acquire sends an acquire or campaign command and passes its events to handle, which must not block.
+// Acquire sends a command with an ID, such as an acquire, and passes its events to handle, which must not block.
 func (d *Driver) Acquire(cmd protocol.Command, handle func(protocol.Event)) error {
 	d.handlers.Store(cmd.ID, handle)
 	return d.Send(cmd)

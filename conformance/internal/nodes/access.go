@@ -43,6 +43,17 @@ func (n *Node) RejectTokens(ctx context.Context, tokens ...string) error {
 	})
 }
 
+// AcceptToken adds an access token to the access file of this node only, and waits until the node accepts it.
+func (n *Node) AcceptToken(ctx context.Context, token string) error {
+	n.clientTokens = append(n.clientTokens, token)
+	if err := n.writeAccessFile(); err != nil {
+		return err
+	}
+	return poll.Until(ctx, func(ctx context.Context) error {
+		return n.callAt(ctx, n.clientAddr, token, "get?stale&name=ready", nil, nil)
+	})
+}
+
 // ExhaustRate sends requests with an access token until the node rejects one because of [Config.RequestRate]. It returns
 // how many the node has accepted.
 func (n *Node) ExhaustRate(ctx context.Context, token string) (accepted int, err error) {

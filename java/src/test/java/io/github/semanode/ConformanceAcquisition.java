@@ -94,6 +94,10 @@ final class ConformanceAcquisition {
         acquired.addProperty("token", Long.toString(hold.token()));
         acquired.addProperty("at", now());
         emit(acquired);
+        if (variant.equals("detaching")) {
+            hold.detach(); // the end of the block must then do nothing
+            return;
+        }
 
         boolean usesListener = variant.equals("signal") || variant.equals("graceful");
         if (usesListener) {

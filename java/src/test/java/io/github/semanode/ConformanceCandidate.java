@@ -13,11 +13,13 @@ import java.util.concurrent.Semaphore;
 final class ConformanceCandidate {
     private final String id;
     private final Duration cleanupTime;
+    private final boolean ignoresInterrupts;
     private final Semaphore failures = new Semaphore(0);
 
     ConformanceCandidate(JsonObject command) {
         this.id = ConformanceDriver.text(command, "id");
         this.cleanupTime = ConformanceDriver.duration(command, "windDown").dividedBy(2);
+        this.ignoresInterrupts = ConformanceDriver.text(command, "block").equals("ignoring");
     }
 
     /** Makes the current or the next term throw an exception. */
@@ -32,7 +34,7 @@ final class ConformanceCandidate {
 
         long confirmed = 0;
         try {
-            while (!failures.tryAcquire(CHECK_INTERVAL.toNanos(), NANOSECONDS)) {
+            while (!awaitFailure()) {
                 long now = now(); // read first, so that a delay cannot make a correct client look late
                 if (hold.isHeld()) {
                     confirmed = now;
@@ -45,6 +47,15 @@ final class ConformanceCandidate {
         }
         reportEnd("failed", confirmed);
         throw new IllegalStateException("the suite made this term fail");
+    }
+
+    /** Waits until the next check is due, and reports whether the term must fail. */
+    private boolean awaitFailure() throws InterruptedException {
+        if (ignoresInterrupts) {
+            failures.acquireUninterruptibly();
+            return true;
+        }
+        return failures.tryAcquire(CHECK_INTERVAL.toNanos(), NANOSECONDS);
     }
 
     private void reportEnd(String outcome, long confirmed) {

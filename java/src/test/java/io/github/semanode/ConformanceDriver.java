@@ -36,6 +36,7 @@ final class ConformanceDriver {
             "ping",
             "wind-down",
             "campaign",
+            "handover",
             "tls",
             "access-token");
 
@@ -114,6 +115,7 @@ final class ConformanceDriver {
             case "campaign" -> candidates.put(id, campaign(command));
             case "release" -> release(id);
             case "cancel" -> acquisitions.get(id).cancel();
+            case "touch-token", "release-token" -> useToken(command);
             case "ping" -> emit(event("pong"));
             case "slew" -> slew(number(command, "ppm"));
             case "shutdown" -> shutDown();
@@ -134,6 +136,28 @@ final class ConformanceDriver {
             candidates.get(id).fail();
         } else {
             acquisitions.get(id).release();
+        }
+    }
+
+    private void useToken(JsonObject command) {
+        JsonObject ended = event("ended");
+        ended.addProperty("id", text(command, "id"));
+        ended.addProperty("outcome", findsLock(command) ? "released" : "lost");
+        emit(ended);
+    }
+
+    /** Renews or releases a lock by its token, and reports whether the lock was held. */
+    private boolean findsLock(JsonObject command) {
+        Sema sema = clients.get(text(command, "client"));
+        String name = text(command, "name");
+        long token = number(command, "token");
+        if (text(command, "op").equals("release-token")) {
+            return sema.releaseToken(name, token);
+        }
+        try {
+            return sema.touchToken(name, token).token() == token;
+        } catch (LockLostException e) {
+            return false;
         }
     }
 
