@@ -162,6 +162,7 @@ class DetachTest extends VirtualTimeFixture {
     private void assertNeitherRenewedNorReleased(Hold hold) {
         Background.run(hold::close).result();
         jumpTo(LEASE + INTERVAL);
+        runTo(LEASE + INTERVAL + SWITCH_TIME); // a retry may first wait for its backoff
         assertThat(arrived(TOUCH)).isEmpty();
         assertThat(arrived(RELEASE)).isEmpty();
     }
