@@ -4,7 +4,7 @@ import { InvalidRequestError } from "./errors.js";
 import type { AcquireFields, AcquireRequest } from "./protocol.js";
 import type { CampaignOptions, LockOptions, Part } from "./types.js";
 
-const DEFAULT_TTL = 30_000;
+export const DEFAULT_TTL = 30_000;
 const PART_OPTIONS = ["name", "permits", "weight", "shared"];
 const LOCK_OPTIONS = [
   "owner",
@@ -22,7 +22,7 @@ const LOCK_OPTIONS = [
 ];
 const CAMPAIGN_OPTIONS = ["owner", "ttl", "windDown", "atLeast", "atMost", "also"];
 
-function invalid(argument: string, expected: string, value: unknown): InvalidRequestError {
+export function invalid(argument: string, expected: string, value: unknown): InvalidRequestError {
   // Other values may be secret or long, so the message names only their type.
   const printable = typeof value === "number" || value === null;
   const actual = printable ? value : typeof value;
@@ -129,10 +129,10 @@ export function checkCampaign(name: string, options: CampaignOptions): void {
   acquireRequest(name, options, "", 0);
 }
 
-export function checkWork(method: string, work: unknown, extra: unknown): void {
+export function checkWork(method: string, work: unknown, extra: unknown, leading = "a name"): void {
   const followedByArgument = Boolean(extra) && work !== extra;
   if (typeof work !== "function" || followedByArgument) {
-    throw new InvalidRequestError(`${method} takes a name, optional options and a function, in this order`);
+    throw new InvalidRequestError(`${method} takes ${leading}, optional options and a function, in this order`);
   }
   const kind = (work as { [Symbol.toStringTag]?: string })[Symbol.toStringTag];
   if (kind?.endsWith("GeneratorFunction")) {

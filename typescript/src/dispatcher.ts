@@ -18,6 +18,8 @@ export class Dispatcher {
   readonly cancelable = new Set<number>();
   /** The functions that `wake` calls. */
   readonly #sleepers = new Set<() => void>();
+  /** The functions that end the running `sleep` calls. */
+  readonly #interrupts = new Set<() => void>();
   /** The number of operations that have not replied yet. */
   #pending = 0;
   #attached = false;
@@ -77,6 +79,7 @@ export class Dispatcher {
   cancelAll(): void {
     this.#closed = true;
     for (const id of this.cancelable) thread.cancel(id);
+    for (const interrupt of this.#interrupts) interrupt();
     this.wake();
   }
 
@@ -103,6 +106,26 @@ export class Dispatcher {
       this.wake();
     });
     await this.#until(() => expired || condition());
+    thread.drop(timer);
+  }
+
+  /**
+   * Waits for a time, or until the signal aborts or the client closes. Unlike `waitFor`, it costs nothing for each reply,
+   * so the candidates of 1,000 shards can sleep at once.
+   */
+  async sleep(time: number, signal: AbortSignal): Promise<void> {
+    if (signal.aborted || this.#closed) return;
+    let finish!: () => void;
+    const finished = new Promise<void>((resolve) => {
+      finish = resolve;
+    });
+    const timer = thread.newId();
+    thread.start(timer, this.#settings, { op: "sleep", time }, finish);
+    const unsubscribe = onAbort(signal, finish);
+    this.#interrupts.add(finish);
+    await finished;
+    this.#interrupts.delete(finish);
+    unsubscribe();
     thread.drop(timer);
   }
 

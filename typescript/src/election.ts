@@ -11,7 +11,7 @@ import type { CampaignOptions, LockOptions } from "./types.js";
 
 /** The least time between two acquires, in case `lead` ends or the acquire fails at once. */
 const MIN_INTERVAL = 1000;
-const CLOSE_WAIT = 20_000;
+export const CLOSE_WAIT = 20_000;
 /**
  * How long rejected credentials end a campaign that has had no term. Nodes reject wrong credentials at once, so those of
  * an older campaign have probably worked. A lone waiter receives no confirmation that could prove it.
@@ -34,6 +34,27 @@ export interface Election extends AsyncDisposable {
   readonly done: Promise<void>;
 }
 
+/** What differs between the candidates of an election, of a shard, and of a worker's membership in its group. */
+export interface Role {
+  /** The first word of each warning. */
+  readonly subject: string;
+  /** How a warning refers to `lead`. */
+  readonly work: string;
+  /** Another lock has proved the credentials, so their rejection never ends the campaign. */
+  readonly hasProvenCredentials: boolean;
+  /** Whether the candidate logs the error that ends its campaign. Otherwise its creator does. */
+  readonly logsPermanentError: boolean;
+  readonly describeLoss: (cause: string) => string;
+}
+
+const LEADER: Role = {
+  subject: "election",
+  work: "the leader's function",
+  hasProvenCredentials: false,
+  logsPermanentError: true,
+  describeLoss: (cause) => `the term has ended: ${cause} (leadership lost)`,
+};
+
 export class Candidate implements Election {
   readonly done: Promise<void>;
   readonly #dispatcher: Dispatcher;
@@ -41,6 +62,7 @@ export class Candidate implements Election {
   readonly #name: string;
   readonly #options: LockOptions;
   readonly #lead: Work<unknown>;
+  readonly #role: Role;
   readonly #closing = new AbortController();
   readonly #began = monotonic();
   /** The lock of the current term, until its release has finished. */
@@ -49,12 +71,20 @@ export class Candidate implements Election {
   #wasElected = false;
   #ended = false;
 
-  constructor(dispatcher: Dispatcher, locks: Locks, name: string, options: CampaignOptions, lead: Work<unknown>) {
+  constructor(
+    dispatcher: Dispatcher,
+    locks: Locks,
+    name: string,
+    options: CampaignOptions,
+    lead: Work<unknown>,
+    role = LEADER,
+  ) {
     this.#dispatcher = dispatcher;
     this.#locks = locks;
     this.#name = name;
     this.#options = { ...options, signal: this.#closing.signal };
     this.#lead = lead;
+    this.#role = role;
     // The caller does not wait for the campaign, so its locks are not part of a deadlock.
     this.done = runOutsideLocks(() => this.#run());
     this.done.catch(() => {}); // a caller need not observe the result
@@ -65,9 +95,7 @@ export class Candidate implements Election {
   };
 
   readonly close = async (): Promise<void> => {
-    this.#closing.abort();
-    if (this.#term?.held) stop(this.#term, "the election was closed");
-    this.#dispatcher.wake();
+    this.withdraw("the election was closed");
 
     const calledByLead = enclosing().some(({ lock }) => lock === this.#term);
     if (calledByLead) return;
@@ -77,6 +105,12 @@ export class Candidate implements Election {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /** Ends the campaign without waiting for it. A running `lead` is notified with this reason. */
+  withdraw(reason: string): void {
+    this.#closing.abort();
+    if (this.#term?.held) stop(this.#term, reason);
   }
 
   get #closed(): boolean {
@@ -89,10 +123,10 @@ export class Candidate implements Election {
         const nextStart = monotonic() + MIN_INTERVAL;
         await this.#campaignOnce();
         const pause = nextStart - monotonic();
-        if (pause > 0) await this.#dispatcher.waitFor(() => this.#closed, pause);
+        if (pause > 0) await this.#dispatcher.sleep(pause, this.#closing.signal);
       }
     } catch (error) {
-      this.#warn(`the campaign has ended: ${messageOf(error)}`);
+      if (this.#role.logsPermanentError) this.#warn(`the campaign has ended: ${messageOf(error)}`);
       throw error;
     } finally {
       this.#ended = true;
@@ -142,7 +176,8 @@ export class Candidate implements Election {
   #isPermanent(error: unknown): boolean {
     if (error instanceof UnauthenticatedError) {
       // Credentials that have worked may be in the middle of a rotation.
-      const haveWorked = this.#wasElected || monotonic() - this.#began >= PROBATION;
+      const isProven = this.#role.hasProvenCredentials || this.#wasElected;
+      const haveWorked = isProven || monotonic() - this.#began >= PROBATION;
       return !haveWorked;
     }
     return error instanceof InvalidRequestError || error instanceof DeniedError;
@@ -152,18 +187,19 @@ export class Candidate implements Election {
   #warnOfEnd(error: unknown): void {
     if (this.#warnedOfEnd) return;
     this.#warnedOfEnd = true;
-    this.#warn(`the term has ended: ${messageOf(error)} (leadership lost)`);
+    this.#warn(this.#role.describeLoss(messageOf(error)));
   }
 
   /** Reports any value that `lead` throws. It omits an error's other fields, which may contain credentials. */
   #warnOfFailure(error: unknown): void {
     const { message, stack }: Partial<Error> = Object(error);
     const description = typeof message === "string" ? message : inspect(error);
-    this.#warn(`the leader's function has failed: ${description}`, stack);
+    this.#warn(`${this.#role.work} has failed: ${description}`, stack);
   }
 
   #warn(event: string, detail?: string): void {
-    process.emitWarning(`election ${JSON.stringify(this.#name)}: ${event}`, { type: "SemaWarning", detail });
+    const message = `${this.#role.subject} ${JSON.stringify(this.#name)}: ${event}`;
+    process.emitWarning(message, { type: "SemaWarning", detail });
   }
 }
 

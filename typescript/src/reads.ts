@@ -50,6 +50,11 @@ export class Reads {
     return await this.#request("/v1/get", fields, "holders", options);
   }
 
+  /** Reads the contacted node's own state, which costs no log entry but may be out of date. */
+  getStale(name: string, options: Abortable): Promise<LockState> {
+    return this.#request("/v1/get", { name, stale: true }, "holders", options);
+  }
+
   async *list(prefix: string, options: ReadOptions): AsyncGenerator<LockState, void> {
     checkOptions(options, ["line", "signal"]);
     const fields: Fields = { prefix: text("prefix", prefix), line: options.line };

@@ -4,6 +4,7 @@ import { createInterface } from "node:readline";
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import clock from "./clock.cjs";
+import { spread } from "./spread.mjs";
 
 const packageURL = pathToFileURL(process.argv[2]);
 // The package binds its clock functions when it loads, so it has to load after clock.cjs.
@@ -47,6 +48,7 @@ const FEATURES = [
   "access-token",
 ];
 if ("campaign" in semanode.Client.prototype) FEATURES.push("campaign"); // an older package lacks it
+if ("spread" in semanode.Client.prototype) FEATURES.push("spread");
 // Only a lock has `detach`, so the driver looks for its type.
 const types = new URL("node_modules/semanode/dist/cjs/index.d.ts", packageURL);
 if (existsSync(types) && readFileSync(types, "utf8").includes("DetachableLock")) FEATURES.push("handover");
@@ -369,6 +371,9 @@ for await (const line of createInterface({ input: process.stdin })) {
     case "campaign":
       candidates[command.id] = new Candidate();
       void candidates[command.id].run(clients[command.client].client, command);
+      break;
+    case "spread":
+      void spread(clients[command.client].client, command, emit);
       break;
     case "release":
       (candidates[command.id] ?? acquisitions[command.id]).release();
