@@ -9,7 +9,7 @@ from datetime import timedelta
 from functools import partial
 from typing import Any, Self, TypeVar, cast, get_args
 
-from semanode import _arguments, _copies, _decorator, _election, _names, _settings
+from semanode import _arguments, _copies, _decorator, _lifecycle, _names, _settings
 from semanode._arguments import Seconds, Time
 from semanode._backend import Backend, Request
 from semanode._blocks import _caller
@@ -421,7 +421,7 @@ class Client:
         thread is blocked in `result()`.
         """
         caller = Caller.current()
-        enclosing = _election.close_all(self._session())
+        enclosing = _lifecycle.close_all(self._session())
         for entry in _caller.in_context():
             # A callback or task inherits the entries of another task in its thread, which can continue.
             is_other_task = entry.caller.thread is caller.thread and entry.caller.task not in (None, caller.task)

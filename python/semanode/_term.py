@@ -16,6 +16,7 @@ from semanode._errors import InvalidRequest, LockLost
 from semanode._lock import Lock, _abandon_if_closed
 from semanode._runtime import _log, _native
 from semanode._runtime._promise import DONE, Promise
+from semanode._wording import Wording
 
 _NOTIFICATIONS = (LockLost, asyncio.CancelledError)
 
@@ -23,16 +24,18 @@ _NOTIFICATIONS = (LockLost, asyncio.CancelledError)
 class Term:
     """A block of a lock that another thread can ask to end. Its creator must call `end`."""
 
-    def __init__(self, lock: Lock, closed: Promise[None]) -> None:
+    def __init__(self, lock: Lock, closed: Promise[None], wording: Wording) -> None:
         """`closed` resolves when the candidate leaves the election."""
         self._lock = lock
         self._closed = closed
+        self._wording = wording
         self._entry = lock._new_entry(None, sys._getframe(1), blocking=False)
         self._canceller: CancelOnLoss | None = None
         self._has_begun = False
         self._loss_logged = _native.allocate_lock()
         """The first thread that notices the loss takes it."""
         self.lease = self._entry.lease
+        self.lease.dismissal = wording.dismissed
 
     def is_leading(self) -> bool:
         return self._entry.active and not self.lease.lost
@@ -62,8 +65,8 @@ class Term:
             result = lead(self._lock)
         if inspect.iscoroutine(result):
             result.close()
-            text = "lead returned a coroutine: pass the async def itself, or a functools.partial of it"
-            raise InvalidRequest(text, name=self._lock.name)
+            text = "{function} returned a coroutine: pass the async def itself, or a functools.partial of it"
+            raise InvalidRequest(self._wording.fill(text), name=self._lock.name)
 
     async def lead_async(self, lead: Callable[[Lock], Awaitable[object]]) -> None:
         assert self._entry.caller.task
@@ -99,7 +102,7 @@ class Term:
             raise
         except BaseException as error:
             if not self._is_expected(error):
-                _log.log(logging.ERROR, "election %r: lead has failed", name, error=error)
+                _log.log(logging.ERROR, self._wording.fill("{subject} %r: {function} has failed"), name, error=error)
         self._log_loss()  # `lead` may notice a loss before the I/O thread does
 
     def _log_loss(self) -> None:
@@ -108,7 +111,7 @@ class Term:
             return
         is_first_call = self._loss_logged.acquire(False)
         if is_first_call:
-            text = "election %r: the term has ended: leadership was lost: %s"
+            text = self._wording.fill("{subject} %r: {lost}: %s")
             _log.log(logging.WARNING, text, self._lock.name, self.lease.loss())
 
     def _is_expected(self, error: BaseException) -> bool:

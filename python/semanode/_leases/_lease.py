@@ -39,6 +39,8 @@ class Lease:
     """The token belongs to another grant now, so a renewal or a release would affect another client's lock."""
     detaches = False
     """The grant outlives the lease: `release` renews it for the last time instead, and `abandon` does not undo it."""
+    dismissal = ""
+    """The message of the loss that `dismiss` causes."""
 
     _renewer: Renewer | None = None
     _lapsed = False
@@ -183,7 +185,7 @@ class Lease:
         if self._loop.failed.done:
             return f"the lock is no longer renewed, because {FAILED}"
         if self._dismissed and not self.lapsed:
-            return "the election was closed"
+            return self.dismissal
         return "the lock could not be renewed in time"
 
     def dismiss(self) -> None:
