@@ -20,7 +20,13 @@ from typing import Any, TypedDict
 
 PROTOCOL_METHODS = ("__call__", "__enter__", "__exit__", "__aenter__", "__aexit__")
 # The client creates these.
-PRIVATE_CONSTRUCTORS = ("semanode.Answer", "semanode.Election", "semanode.Lock", "semanode.Stream")
+PRIVATE_CONSTRUCTORS = (
+    "semanode.Answer",
+    "semanode.Election",
+    "semanode.Lock",
+    "semanode.ShardWorker",
+    "semanode.Stream",
+)
 NEEDS_FRAMEWORK = ("semanode.django",)  # The check runs without installed packages.
 
 

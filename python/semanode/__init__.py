@@ -76,6 +76,7 @@ from semanode._model import (
 )
 from semanode._runtime._results import Answer, Stream
 from semanode._service import SemaphoreInfo, SemaphoreService, SemaphoreStatusEnu
+from semanode._spread import ShardWorker
 
 __all__ = [
     "Answer",
@@ -117,6 +118,7 @@ __all__ = [
     "SemaphoreInfo",
     "SemaphoreService",
     "SemaphoreStatusEnu",
+    "ShardWorker",
     "StaleToken",
     "Status",
     "Stream",

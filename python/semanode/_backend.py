@@ -172,8 +172,8 @@ class Backend(Protocol):
     async def revoke(self, name: str, token: int, grace: timedelta) -> Hold:
         """End the renewals of a lock after the grace period, unless they end earlier, and return the lock."""
 
-    async def get(self, name: str, line: int, within: float = CALL_TIME) -> Semaphore:
-        """Return the holders of a name and its first `line` waiters."""
+    async def get(self, name: str, line: int, within: float = CALL_TIME, *, stale: bool = False) -> Semaphore:
+        """Return the holders of a name and its first `line` waiters. A `stale` read may be out of date."""
 
     async def locked(self, name: str) -> bool:
         """Report whether an exclusive acquire would be refused."""

@@ -28,6 +28,7 @@ from semanode._resume import ResumedLock
 from semanode._runtime import _process
 from semanode._runtime._results import Answer, RequiredAnswer, Stream
 from semanode._secret import hide, hide_token
+from semanode._spread import ShardWorker
 from semanode._transport._cluster import Cluster
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -211,6 +212,27 @@ class Client:
         if not callable(lead) or _decorator._is_generator_function(lead):
             raise InvalidRequest("lead must be a function or coroutine function that takes the lock", name=name)
         return Election(self.lock(name, **options), lead)
+
+    def spread(
+        self, name: str, shards: Iterable[str], work: Callable[[str, Lock], object], **options: Any
+    ) -> ShardWorker:
+        """Return a worker that runs an even share of up to 1,000 shards. Its block, or `ShardWorker.start`, starts it.
+
+        The shards are divided among all live workers with the same name and shards, in any language. For each shard of
+        its share, the worker holds the lock NAME/shards/SHARD and runs `work(shard, lock)`, as `campaign` runs `lead`.
+        Work is also notified when its shard moves. It should loop until then: if it returns or raises earlier, it is
+        called again, at most once per second. This needs the `acquire` and `read` permissions for NAME/.
+
+        `options` are those of `campaign`, except `also`. They apply to each shard's lock.
+        """
+        if "wait" in options:
+            raise InvalidRequest("a worker runs until it is closed: remove wait", name=name)
+        if rejected := sorted(options.keys() & {"permits", "weight", "shared", "one_of", "also"}):
+            raise InvalidRequest(f"each shard has one exclusive lock: remove {rejected[0]}", name=name)
+        if not callable(work) or _decorator._is_generator_function(work):
+            text = "work must be a function or coroutine function that takes the shard and its lock"
+            raise InvalidRequest(text, name=name)
+        return ShardWorker(self.lock(name, **options), shards, work)
 
     def synchronized(
         self,
@@ -416,9 +438,9 @@ class Client:
     def close(self, *, wait: Seconds | None = 5) -> Answer[None]:
         """Wait up to `wait` seconds for running blocks to end and release their locks, then close the connections.
 
-        This is optional. It closes the client's elections, but stops no other work and releases no other lock. The
-        client reconnects if it is used again. The call does not wait for a block that encloses it, or for one whose
-        thread is blocked in `result()`.
+        This is optional. It closes the client's elections and shard workers, but stops no other work and releases no
+        other lock. The client reconnects if it is used again. The call does not wait for a block that encloses it, or
+        for one whose thread is blocked in `result()`.
         """
         caller = Caller.current()
         enclosing = _lifecycle.close_all(self._session())

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,4 +30,15 @@ ELECTION = Wording(
     ended="the campaign has ended",
     lost="the term has ended: leadership was lost",
     dismissed="the election was closed",
+)
+WORKER = Wording(
+    subject="worker",
+    method="spread",
+    function="work",
+    ended="the worker has ended",
+    lost="its membership in the group was lost",
+    dismissed="the worker was closed",
+)
+SHARD = replace(
+    WORKER, subject="shard", lost="its lock was lost", dismissed="the shard moved, or its worker was closed"
 )

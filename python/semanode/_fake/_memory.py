@@ -12,11 +12,11 @@ from semanode._errors import InvalidRequest, NotHeld, RenewalRejected
 from semanode._fake import _memory_reports
 from semanode._fake._semaphore import MAX_LISTED, AttemptID, Held, Ticket
 from semanode._fake._state import State
-from semanode._fake._validation import MAX_NAME_BYTES, MAX_TTL, validate
 from semanode._history import History, Query, RankBy, Ranking
 from semanode._model import Change, ClusterStatus, Cutoff, Deadlock, Hold, NodeStatus, Semaphore, describe_cutoff
 from semanode._runtime import _clock, _limits
 from semanode._runtime._timeouts import CALL_TIME
+from semanode._validation import MAX_NAME_BYTES, MAX_TTL, validate
 
 PAGE = 1000
 
@@ -115,7 +115,7 @@ class Memory:
         self._state.revoke(held, now + grace)
         return held.describe(name, now)
 
-    async def get(self, name: str, line: int, within: float = CALL_TIME) -> Semaphore:
+    async def get(self, name: str, line: int, within: float = CALL_TIME, *, stale: bool = False) -> Semaphore:
         validate_text("name", name, MAX_NAME_BYTES)
         semaphore = self._describe(name, line)
         deadlocks = tuple(deadlock for deadlock in self._state.deadlocks() if name in _names(deadlock))

@@ -9,7 +9,6 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from semanode._backend import Request
-from semanode._fake._validation import MAX_PERMITS
 from semanode._model import (
     Cutoff,
     CutoffReason,
@@ -22,6 +21,7 @@ from semanode._model import (
     Waiter,
     fit_together,
 )
+from semanode._validation import MAX_PERMITS
 
 MAX_LISTED = 100
 """How many other holders a fence names, and how many holders a response lists."""

@@ -94,6 +94,8 @@ CAMPAIGN_PROBATION = 15.0
 """Rejected credentials end a campaign only this soon after its start, and only before its first term."""
 RESIGN_PATIENCE = 20.0
 """How long closing an election waits for the leader's work and release."""
+SPREAD_INTERVAL = 1.0
+"""The time between two rounds of a shard worker, and between its join and its first read of the group."""
 
 # Cleanup. A caller waits for the "patience", and the work then continues in the background.
 
