@@ -10,6 +10,7 @@ import semanode
 from candidate import Candidate
 from driver import Driver
 from protocol import READ_TIME, Acquisition
+from shard_worker import ShardWorker
 
 BUSY_BEFORE_CANCEL = 0.005
 """Seconds for which the event loop is blocked before a cancellation, so that a grant can arrive unprocessed."""
@@ -28,7 +29,7 @@ class AsyncioDriver(Driver):
     def start(self, acquisition: Acquisition) -> None:
         self._loop.call_soon_threadsafe(self._start, acquisition)
 
-    def campaign(self, candidate: Candidate) -> None:
+    def campaign(self, candidate: Candidate | ShardWorker) -> None:
         asyncio.run(candidate.run_async())
 
     def release(self, id: str) -> None:

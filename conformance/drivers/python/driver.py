@@ -13,6 +13,7 @@ import semanode
 import clock
 from candidate import Candidate
 from protocol import Acquisition, Command, commands, emit, seconds
+from shard_worker import ShardWorker
 
 
 def _shared_features() -> tuple[str, ...]:
@@ -32,6 +33,8 @@ def _shared_features() -> tuple[str, ...]:
         features.append("campaign")
     if hasattr(semanode.Client, "resume"):
         features += ["resume", "handover"]
+    if hasattr(semanode.Client, "spread"):
+        features.append("spread")
     return tuple(features)
 
 
@@ -62,8 +65,8 @@ class Driver(abc.ABC):
         """Watch all locks, close the watch during a read, and wait for that read."""
 
     @abc.abstractmethod
-    def campaign(self, candidate: Candidate) -> None:
-        """Run a campaign on this thread until SIGTERM."""
+    def campaign(self, candidate: Candidate | ShardWorker) -> None:
+        """Run a campaign or a shard worker on this thread until SIGTERM."""
 
     def cancel(self, id: str) -> None:
         """Interrupt an acquire or its block. Only drivers with the feature "cancel" implement it."""
@@ -85,8 +88,8 @@ class Driver(abc.ABC):
                     acquisition = Acquisition(command, self._lock(command))
                     self._acquisitions.append(acquisition)
                     self.start(acquisition)
-                case "campaign":
-                    candidate = Candidate(command, self._clients[command["client"]])
+                case "campaign" | "spread":
+                    candidate = _candidate(command, self._clients[command["client"]])
                     threading.Thread(target=self._serve_campaign, args=(candidate,), daemon=True).start()
                     self.campaign(candidate)
                     return
@@ -109,11 +112,11 @@ class Driver(abc.ABC):
                 case op:
                     raise ValueError(f"unsupported command {op!r}")
 
-    def _serve_campaign(self, candidate: Candidate) -> None:
+    def _serve_campaign(self, candidate: Candidate | ShardWorker) -> None:
         """Execute the remaining commands while a campaign occupies the main thread."""
         for command in commands():
             match command["op"]:
-                case "release":
+                case "release" if isinstance(candidate, Candidate):
                     candidate.fail()
                 case "ping":
                     self.ping()
@@ -138,6 +141,12 @@ class Driver(abc.ABC):
         if "object" in command:
             return self._shared_locks.setdefault(command["object"], lock)
         return lock
+
+
+def _candidate(command: Command, client: semanode.Client) -> Candidate | ShardWorker:
+    if command["op"] == "spread":
+        return ShardWorker(command, client)
+    return Candidate(command, client)
 
 
 def _lock_options(command: Command) -> dict[str, Any]:

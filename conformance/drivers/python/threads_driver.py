@@ -9,6 +9,7 @@ import semanode
 from candidate import Candidate
 from driver import Driver
 from protocol import READ_TIME, Acquisition
+from shard_worker import ShardWorker
 
 
 class ThreadsDriver(Driver):
@@ -27,7 +28,7 @@ class ThreadsDriver(Driver):
         else:
             threading.Thread(target=self._run, args=(acquisition, leave), daemon=True).start()
 
-    def campaign(self, candidate: Candidate) -> None:
+    def campaign(self, candidate: Candidate | ShardWorker) -> None:
         candidate.run()
 
     def release(self, id: str) -> None:
