@@ -62,6 +62,12 @@ def test_conditions_select_records(client: semanode.Client, name: str) -> None:
     assert [record.token for record in page.records] == [second] and tokens(after=page.next) == [first]
 
 
+def test_lock_that_is_granted_at_once_has_not_waited(client: semanode.Client, name: str) -> None:
+    use(client, name + "/single")
+    use(client, name + "/multi", also=[name + "/other"])
+    assert [record.waited for record in client.history(name).result().records] == [timedelta(), timedelta()]
+
+
 async def test_rank_orders_names_by_their_totals(client: semanode.Client, name: str) -> None:
     async def wait() -> None:
         async with client.lock(name + "/busy"):

@@ -188,6 +188,7 @@ class Memory:
         with state.listeners.listen(prefix) as listener:
             state.settle(request.name)
             while ticket.attempt in state.tickets:
+                ticket.has_waited = True
                 left = end - _clock.monotonic()
                 if left <= 0:
                     deadlock = next(filter(request.is_part_of, state.deadlocks()), None)

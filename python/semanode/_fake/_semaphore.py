@@ -118,6 +118,8 @@ class Ticket:
     number: int
     """Orders all queues. An older ticket has a lower number."""
     reserved: int = 0
+    has_waited: bool = False
+    """It was not granted on arrival."""
     calls: int = 0
     """The number of calls that wait for it. A retry may arrive before the first call has ended."""
     left: datetime | None = None

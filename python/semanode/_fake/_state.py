@@ -317,7 +317,8 @@ class State:
         if ticket.reserved == len(ticket.request.terms.also):
             self._leave(ticket)
             held = self._grant(ticket.request, ticket.attempt, now)
-            held.waited = now - ticket.since
+            if ticket.has_waited:
+                held.waited = now - ticket.since
             if not ticket.calls:
                 held.unclaimed = now
             return
