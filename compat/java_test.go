@@ -23,6 +23,15 @@ func TestJavaProgram(t *testing.T) {
 	})
 }
 
+// TestJavaUnreleasedAPI runs a program with this version's new API against older nodes.
+func TestJavaUnreleasedAPI(t *testing.T) {
+	t.Parallel()
+	forMultiReleases(t, func(t *testing.T, r release) {
+		addr := startOpenNode(t, r)
+		command(t, "java", "-XX:TieredStopAtLevel=1", "-cp", javaClassPath(t, current, current), "java/current/Program.java", addr)
+	})
+}
+
 // javaClassPath returns a class path with the programs of one version, and the library and dependencies of another.
 func javaClassPath(t *testing.T, programs, library release) string {
 	t.Helper()

@@ -30,6 +30,14 @@ func TestTypeScriptThroughFollower(t *testing.T) {
 	})
 }
 
+// TestTypeScriptUnreleasedAPI runs a program with this version's new API against older nodes.
+func TestTypeScriptUnreleasedAPI(t *testing.T) {
+	t.Parallel()
+	forMultiReleases(t, func(t *testing.T, r release) {
+		command(t, "node", prepared(t, current.commit, "typescript/compat/current/program.js"), startOpenNode(t, r))
+	})
+}
+
 // runTypeScript runs the programs that the client's package supports against addr. The first also starts a node of
 // the version testNode.
 func runTypeScript(t *testing.T, client release, addr string, testNode release) {

@@ -1,0 +1,43 @@
+import io.github.semanode.Hold;
+import io.github.semanode.LockLostException;
+import io.github.semanode.NamedLock;
+import io.github.semanode.Sema;
+import java.time.Duration;
+
+/**
+ * Usage: Program ENDPOINT
+ *
+ * <p>Uses the API that no release has yet, which must also work with older nodes.
+ */
+record Program(NamedLock cart, Sema job) {
+    public static void main(String[] args) throws Exception {
+        try (Sema checkout = Sema.builder().endpoints(args[0]).owner("checkout").build();
+                Sema job = Sema.builder().endpoints(args[0]).build()) {
+            Program program = new Program(checkout.lock("cart").ttl(Duration.ofMinutes(10)), job);
+            program.handOver();
+            program.detachEndedLock();
+        }
+    }
+
+    private void handOver() throws InterruptedException {
+        Hold hold = cart.acquire();
+        hold.detach();
+        if (!job.touchToken("cart", hold.token()).owner().equals("checkout")) {
+            throw new AssertionError("touchToken did not return the holder");
+        }
+        if (!job.releaseToken("cart", hold.token())) {
+            throw new AssertionError("releaseToken did not find the lock");
+        }
+    }
+
+    private void detachEndedLock() throws InterruptedException {
+        Hold hold = cart.acquire();
+        job.releaseToken("cart", hold.token());
+        try {
+            hold.detach();
+        } catch (LockLostException expected) {
+            return;
+        }
+        throw new AssertionError("detach did not report the loss");
+    }
+}
