@@ -70,6 +70,20 @@ virtual("a wait that a full node rejects is undone, because older nodes may have
   await assertUndone(node);
 });
 
+// Motivation: undos count toward the rate and are never rejected, so many callers that retry would stay above it forever.
+virtual("a wait that exceeds the rate limit is not undone", async () => {
+  const node = await fakeNode((_op, _body, _connection, response) => {
+    response.setHeader("retry-after", "1");
+    return rejection(429, "LIMIT");
+  });
+  await assert.rejects(startAcquire(sessionOf(node), { wait: 60_000 }), {
+    name: "LimitReachedError",
+    retryAfter: 1000,
+  });
+  await delay(1);
+  assert.deepEqual(node.times("release"), []);
+});
+
 virtual("a slow response does not extend the deadline of a later call", async () => {
   const session = sessionOf(await fakeNode((_, body) => success(4000, body)));
   await startAcquire(session);

@@ -112,7 +112,9 @@ export class Position {
   async #handleFullNode(error: LimitReachedError): Promise<void> {
     const attempt = this.#attempt;
     if (!attempt.needsUndo) {
-      attempt.needsUndo = true; // older nodes may reject a wait that stays queued
+      // A node checks the rate before it queues a wait. An undo would count toward that rate, and is never rejected.
+      const isRateLimited = error.retryAfter !== undefined;
+      if (!isRateLimited) attempt.needsUndo = true; // older nodes may reject a wait that stays queued
       throw error;
     }
     if (!attempt.retry) return;
