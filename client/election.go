@@ -62,23 +62,28 @@ func (c *Client) CampaignOnDemand(ctx context.Context, name string, opts LockOpt
 }
 
 func (c *Client) campaign(ctx context.Context, name string, opts LockOptions, onDemand bool) (*Election, error) {
-	errs := []error{sema.ValidateName(name), opts.validateFor(name)}
-	if opts.Wait > 0 {
-		errs = append(errs, invalidDuration("Wait", opts.Wait, "0, because a campaign lasts until it is closed"))
-	}
-	if opts.Permits > 1 {
-		errs = append(errs, &sema.InvalidError{Field: "Permits", Value: fmt.Sprint(opts.Permits), Limit: "0, because an election has one leader"})
-	}
-	if opts.Shared {
-		errs = append(errs, &sema.InvalidError{Field: "Shared", Value: "true", Limit: "false, because an election has one leader"})
-	}
-	if err := errors.Join(errs...); err != nil {
+	if err := errors.Join(sema.ValidateName(name), opts.validateForCampaign(name)); err != nil {
 		return nil, err
 	}
 	e := &Election{client: c, name: name, done: make(chan struct{}), joined: make(chan struct{}), elected: make(chan struct{})}
 	e.life, e.end = context.WithCancelCause(ctx)
 	go e.run(opts.withDefaults(), onDemand)
 	return e, nil
+}
+
+// validateForCampaign is like validateFor, but also rejects the options that an election cannot have.
+func (o LockOptions) validateForCampaign(name string) error {
+	errs := []error{o.validateFor(name)}
+	if o.Wait > 0 {
+		errs = append(errs, invalidDuration("Wait", o.Wait, "0, because a campaign lasts until it is closed"))
+	}
+	if o.Permits > 1 {
+		errs = append(errs, &sema.InvalidError{Field: "Permits", Value: fmt.Sprint(o.Permits), Limit: "0, because an election has one leader"})
+	}
+	if o.Shared {
+		errs = append(errs, &sema.InvalidError{Field: "Shared", Value: "true", Limit: "false, because an election has one leader"})
+	}
+	return errors.Join(errs...)
 }
 
 func (e *Election) run(opts LockOptions, onDemand bool) {
@@ -108,8 +113,7 @@ func (e *Election) run(opts LockOptions, onDemand bool) {
 			}
 			<-idle.Done()
 			backoff = initial
-		case errors.Is(err, sema.ErrInvalid), errors.Is(err, sema.ErrDenied), errors.Is(err, sema.ErrClosed),
-			errors.Is(err, sema.ErrUnauthenticated) && !e.hasJoined():
+		case isPermanent(err), errors.Is(err, sema.ErrUnauthenticated) && !e.hasJoined():
 			e.end(err)
 		case e.life.Err() == nil:
 			e.client.caller.log.Warn("campaign failed, retrying", "name", e.name, "error", err)

@@ -39,3 +39,10 @@ func MaxRenewalBatch() int {
 	k := &keepAlive{batch: wire.MaxTouches}
 	return k.batchSize(slices.Repeat([]*renewal{shortest}, wire.MaxTouches))
 }
+
+// The parts of Spread on which all clients must agree.
+var (
+	Assign      = assign
+	GroupName   = groupName
+	MemberOwner = memberOwner
+)
