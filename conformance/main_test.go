@@ -50,6 +50,10 @@ func TestConformance(t *testing.T) {
 	node := nodeExecutable(t)
 	drivers := selectDrivers(t, node)
 	t.Run("Generated", func(t *testing.T) { testGenerated(t, node, drivers) }) // alone, so that it can judge most cases
+	t.Run("Spread", func(t *testing.T) {
+		t.Parallel()
+		testSpread(t, node, drivers)
+	})
 	t.Run("Election", func(t *testing.T) {
 		t.Parallel()
 		testElection(t, node, drivers)
@@ -163,7 +167,7 @@ func buildGoDriver(t *testing.T) string {
 }
 
 // optionalGoFiles maps files of the Go driver to a method that they need, and that an older client lacks.
-var optionalGoFiles = map[string]string{"campaign.go": "CampaignOnDemand", "resume.go": "Resume"}
+var optionalGoFiles = map[string]string{"campaign.go": "CampaignOnDemand", "resume.go": "Resume", "spread.go": "Spread"}
 
 // goClientHas reports whether the Go client under test has a method.
 func goClientHas(t *testing.T, method string) bool {

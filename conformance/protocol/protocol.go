@@ -24,6 +24,7 @@ const (
 	OpCopy     Op = "copy"     // copy a client; requires FeatureCopy
 	OpAcquire  Op = "acquire"  // acquire a lock and enter its block
 	OpCampaign Op = "campaign" // join an election until SIGTERM; requires FeatureCampaign
+	OpSpread   Op = "spread"   // work on a share of the shards until SIGTERM; requires FeatureSpread
 	OpRelease  Op = "release"  // leave the block, or make a term fail
 	OpCancel   Op = "cancel"   // interrupt the acquire, or leave the block; requires FeatureCancel
 	OpSlew     Op = "slew"     // change the rate of the client's clock; requires FeatureSlew
@@ -61,6 +62,8 @@ type Command struct {
 	Object  string  `json:"object,omitempty"`  // acquires with the same value share a lock object; requires FeatureShare
 
 	OneOf []string `json:"oneOf,omitempty"` // acquire: the members of a pool whose queue is Name; requires FeaturePool
+
+	Shards []string `json:"shards,omitempty"` // spread
 
 	Resume uint64 `json:"resume,omitempty,string"` // acquire: the token of a lock to resume instead; requires FeatureResume
 	Token  uint64 `json:"token,omitempty,string"`  // touch-token, release-token
@@ -124,6 +127,7 @@ type Event struct {
 	At    Micros `json:"at,omitempty"`           // acquired, ended: read inside the block, at its start or its end
 
 	Name string `json:"name,omitempty"` // acquired: the lock's name according to the client; required only for a pool
+	// In both events of an OpSpread, Name is the shard and Token is set.
 
 	Outcome   Outcome `json:"outcome,omitempty"`   // ended
 	Reason    Reason  `json:"reason,omitempty"`    // ended: set if the outcome is Lost because of a cutoff
@@ -181,6 +185,7 @@ const (
 	FeatureWindDown    Feature = "wind-down"    // the client can report a loss early
 	FeaturePromptLoss  Feature = "prompt-loss"  // after a loss, a block's result does not wait for a slow release
 	FeatureCampaign    Feature = "campaign"     // the campaign command
+	FeatureSpread      Feature = "spread"       // the spread command
 	FeatureResume      Feature = "resume"       // a lock can be detached, and resumed by its token
 	FeatureHandover    Feature = "handover"     // a lock can be detached, and renewed and released by its token
 )

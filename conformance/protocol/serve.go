@@ -34,6 +34,12 @@ type Candidate interface {
 	Campaign(a *Acquisition) error
 }
 
+// Worker is a [Client] with [FeatureSpread].
+type Worker interface {
+	// Spread performs an OpSpread, and returns why it ended. The driver then exits.
+	Spread(cmd Command, emit func(Event)) error
+}
+
 // Resumer is a [Client] with [FeatureResume].
 type Resumer interface {
 	// Detach replaces Run for a [BlockDetaching].
@@ -87,7 +93,7 @@ type Server struct {
 	OpenCommand func(open Command) (Client, error)
 }
 
-// Serve executes commands until in, a shutdown or a campaign ends. If in ends, Serve does not wait for running
+// Serve executes commands until in, a shutdown, a campaign or a spread ends. If in ends, Serve does not wait for running
 // acquisitions, because the process exits next.
 func (s Server) Serve(in io.Reader, out io.Writer) error {
 	var mu sync.Mutex
@@ -111,7 +117,7 @@ type loop struct {
 	clients map[string]Client
 	running map[string]controls
 	runs    sync.WaitGroup
-	result  chan error // from execute, and from shutdown or campaign
+	result  chan error // from execute, and from a shutdown, campaign or spread
 }
 
 func (l *loop) execute(in io.Reader) error {
@@ -133,6 +139,9 @@ func (l *loop) execute(in io.Reader) error {
 			l.running[cmd.ID] = l.start(cmd)
 		case OpCampaign:
 			l.running[cmd.ID] = l.campaign(cmd)
+		case OpSpread:
+			worker := l.clients[cmd.Client].(Worker)
+			go func() { l.result <- worker.Spread(cmd, l.emit) }()
 		case OpRelease:
 			l.running[cmd.ID].leave()
 		case OpCancel:

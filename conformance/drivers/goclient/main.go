@@ -52,6 +52,9 @@ func optionalFeatures(c protocol.Client) (features []protocol.Feature) {
 	if _, ok := c.(protocol.Candidate); ok {
 		features = append(features, protocol.FeatureCampaign)
 	}
+	if _, ok := c.(protocol.Worker); ok {
+		features = append(features, protocol.FeatureSpread)
+	}
 	if _, ok := c.(protocol.Resumer); ok {
 		features = append(features, protocol.FeatureResume, protocol.FeatureHandover)
 	}

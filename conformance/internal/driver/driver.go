@@ -50,7 +50,7 @@ type Driver struct {
 	done     chan struct{}       // closed when the driver's output ends
 	err      error               // why it ended; valid once done is closed
 
-	mayExit atomic.Bool // set by Shutdown and Terminate
+	mayExit atomic.Bool // set by Shutdown, Terminate and Crash
 
 	sendMu  sync.Mutex
 	encoder *json.Encoder
@@ -101,7 +101,7 @@ func (d *Driver) Close() {
 }
 
 // Wait blocks until the driver exits or violates the protocol, and returns the reason. It returns nil if the driver
-// exits after Shutdown or Terminate.
+// exits after Shutdown, Terminate or Crash.
 func (d *Driver) Wait() error {
 	<-d.done
 	return d.err
@@ -120,6 +120,12 @@ func (d *Driver) Shutdown() error {
 func (d *Driver) Terminate(ctx context.Context) error {
 	d.mayExit.Store(true)
 	return d.Stop(ctx)
+}
+
+// Crash kills the driver, and does not count that as a failure.
+func (d *Driver) Crash() {
+	d.mayExit.Store(true)
+	d.Close()
 }
 
 // Log returns what the driver has written to standard error so far.
