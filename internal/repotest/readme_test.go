@@ -23,6 +23,7 @@ func TestReadmePrograms(t *testing.T) {
 
 		{"docs/guides/embedding.md", "examples/three-nodes/main.go", "package main"},
 		{"docs/guides/recipes.md", "examples/leader/main.go", "func campaign("},
+		{"docs/guides/recipes.md", "examples/shards_test.go", "func pollFeeds("},
 		{"docs/reference/semaphore-service.md", "examples/isolate_test.go", "func nightlyReport("},
 		{"docs/guides/simulation.md", "testcluster/example_test.go", "func TestTransferKeepsTheTotal("},
 		{"docs/guides/testing.md", "sematest/example_test.go", "func TestNightlyStopsWhenTheLockIsLost("},
