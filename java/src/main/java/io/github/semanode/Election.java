@@ -5,6 +5,7 @@ import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
 import java.util.Optional;
 import java.util.concurrent.CountDownLatch;
+import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -22,6 +23,8 @@ public final class Election implements AutoCloseable {
     private final Sema sema;
     private final NamedLock lock;
     private final NamedLock.Block<Boolean, ?> task;
+    private final ElectionRole role;
+    private final Consumer<@Nullable Throwable> onEnd;
     private final Thread thread;
     private final CountDownLatch ended = new CountDownLatch(1);
 
@@ -34,15 +37,33 @@ public final class Election implements AutoCloseable {
     /** Written before the latch opens. */
     private @Nullable Throwable failure;
 
-    private Election(Sema sema, NamedLock lock, NamedLock.Block<Boolean, ?> task) {
+    private Election(
+            Sema sema,
+            NamedLock lock,
+            NamedLock.Block<Boolean, ?> task,
+            ElectionRole role,
+            Consumer<@Nullable Throwable> onEnd) {
         this.sema = sema;
         this.lock = lock;
         this.task = task;
+        this.role = role;
+        this.onEnd = onEnd;
+        this.credentialsHaveWorked = role == ElectionRole.SHARD; // they have for the membership
         this.thread = sema.session().threads().newThread("sema-election", this::run);
     }
 
     static Election start(Sema sema, NamedLock lock, NamedLock.Block<Boolean, ?> task) {
-        Election election = new Election(sema, lock, task);
+        return start(sema, lock, task, ElectionRole.CANDIDATE, failure -> {});
+    }
+
+    /** The last step of the campaign's thread calls {@code onEnd} with the error that has ended it, or with null. */
+    static Election start(
+            Sema sema,
+            NamedLock lock,
+            NamedLock.Block<Boolean, ?> task,
+            ElectionRole role,
+            Consumer<@Nullable Throwable> onEnd) {
+        Election election = new Election(sema, lock, task, role, onEnd);
         sema.elections().add(election);
         election.thread.start();
         return election;
@@ -75,7 +96,7 @@ public final class Election implements AutoCloseable {
     @Override
     public void close() {
         stop();
-        if (Thread.currentThread() == thread) {
+        if (runsOnCurrentThread()) {
             return;
         }
         try {
@@ -96,6 +117,25 @@ public final class Election implements AutoCloseable {
         }
     }
 
+    boolean runsOnCurrentThread() {
+        return Thread.currentThread() == thread;
+    }
+
+    boolean hasEnded() {
+        return ended.getCount() == 0;
+    }
+
+    /** Waits until the campaign has ended, and discards any interrupt. */
+    void awaitEnd() {
+        while (!hasEnded()) {
+            try {
+                ended.await();
+            } catch (InterruptedException ignored) {
+                // The task may still be running.
+            }
+        }
+    }
+
     private void run() {
         try {
             while (!isClosed()) {
@@ -105,7 +145,17 @@ public final class Election implements AutoCloseable {
             // Closing the client ends the campaign.
         } catch (RuntimeException | Error e) {
             failure = e; // the heap may be too full to wrap it
-            Log.error(describe("the campaign has ended"), e);
+            if (role == ElectionRole.CANDIDATE) { // a worker logs its own end
+                Log.error(describe("the campaign has ended"), e);
+            }
+        } finally {
+            finish();
+        }
+    }
+
+    private void finish() {
+        try {
+            onEnd.accept(failure);
         } finally {
             ended.countDown();
             sema.elections().remove(this);
@@ -146,7 +196,7 @@ public final class Election implements AutoCloseable {
     }
 
     private void lead(Hold hold) {
-        hold.managedBy("an election");
+        hold.managedBy(role.manager);
         if (!beginTerm(hold)) {
             hold.undo();
             return;
@@ -159,7 +209,7 @@ public final class Election implements AutoCloseable {
                 logEndOfTerm(hold, e);
             }
         } catch (Exception e) {
-            Log.warn(describe("the leader's task has failed"), e);
+            Log.warn(describe(role.taskFailed), e);
         } finally {
             endTerm();
         }
@@ -175,7 +225,7 @@ public final class Election implements AutoCloseable {
         if (isOwnLock) {
             hold.logOnce(cause); // only the release may have detected the loss
         } else {
-            Log.warn(describe("the term has ended: " + cause.getMessage()));
+            Log.warn(describe(role.otherLockLost + ": " + cause.getMessage()));
         }
     }
 
@@ -195,10 +245,10 @@ public final class Election implements AutoCloseable {
     }
 
     private String describeLoss(LockLostException loss) {
-        return describe("the term has ended: leadership was lost: " + loss.getMessage());
+        return describe(role.ownLockLost + ": " + loss.getMessage());
     }
 
     private String describe(String event) {
-        return "election " + Text.quote(lock.name()) + ": " + event;
+        return role.subject + " " + Text.quote(lock.name()) + ": " + event;
     }
 }

@@ -143,8 +143,8 @@ public final class Hold implements AutoCloseable {
      * @throws UnavailableException if no node can be reached within 10 s
      * @throws OutcomeUnknownException if a node may have renewed the lock, but none confirms that within 10 s
      * @throws NotHeldException if the hold was already closed or detached
-     * @throws InvalidRequestException if the hold belongs to a view, a transaction, a ShedLock job or an election. It
-     *     then stays valid.
+     * @throws InvalidRequestException if the hold belongs to a view, a transaction, a ShedLock job, an election or a
+     *     shard. It then stays valid.
      */
     public void detach() {
         if (manager != null) {

@@ -18,6 +18,7 @@ final class Lookup implements Watchdog.Dependent {
 
     private final Session session;
     private final String name;
+    private final boolean stale;
     private final Alarm limit;
     private final Handoff handoff;
     private Page page;
@@ -26,9 +27,11 @@ final class Lookup implements Watchdog.Dependent {
     private final List<LockState.Holder> holders = new ArrayList<>();
     private int waiting;
 
-    Lookup(Session session, String name) {
+    /** A stale lookup reads the local state of one node, which may be out of date. */
+    Lookup(Session session, String name, boolean stale) {
         this.session = session;
         this.name = name;
+        this.stale = stale;
         this.limit = new Alarm(session.loop());
         this.handoff = new Handoff();
         this.page = new Page(0);
@@ -125,8 +128,11 @@ final class Lookup implements Watchdog.Dependent {
 
         @Override
         Call.Builder call() {
-            GetRequest.Builder get =
-                    GetRequest.newBuilder().setName(name).setHolders(PAGE_SIZE).setHoldersAfter(afterToken);
+            GetRequest.Builder get = GetRequest.newBuilder()
+                    .setName(name)
+                    .setStale(stale)
+                    .setHolders(PAGE_SIZE)
+                    .setHoldersAfter(afterToken);
             return Call.newBuilder().setGet(get);
         }
 

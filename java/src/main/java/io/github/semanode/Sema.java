@@ -5,6 +5,7 @@ import java.util.List;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ThreadFactory;
 import javax.net.ssl.SSLContext;
 
 /**
@@ -50,7 +51,7 @@ public final class Sema implements AutoCloseable {
      * @throws UnavailableException if no node completes the request within 10 s
      */
     public LockState get(String name) throws InterruptedException {
-        return new Lookup(session(), Text.checkName(name)).run();
+        return new Lookup(session(), Text.checkName(name), /* stale= */ false).run();
     }
 
     /**
@@ -81,12 +82,12 @@ public final class Sema implements AutoCloseable {
     }
 
     /**
-     * Cancels the waits, ends the elections and notifies the holders as after a loss. It then renews their locks until
+     * Cancels the waits, ends the elections and workers, and notifies the holders as after a loss. It then renews their locks until
      * they are released or 20 s have passed, and waits up to 5 s more for releases and calls by token that are in
      * progress. It never releases a lock itself, because the work may still be running.
      *
      * <p>If the calling thread is interrupted, or is inside a listener, {@link NamedLock#call}, {@link NamedLock#run}
-     * or a campaign of this client, the method returns at once and the client closes in the background.
+     * or a campaign or worker of this client, the method returns at once and the client closes in the background.
      */
     @Override
     public void close() {
@@ -129,6 +130,7 @@ public final class Sema implements AutoCloseable {
     public static final class Builder {
         private final Settings.Given given = new Settings.Given();
         private Clock.Source clock = new Clock.Source() {};
+        private ThreadFactory threadFactory = Threads::newPlatformThread;
 
         private Builder() {}
 
@@ -201,7 +203,7 @@ public final class Sema implements AutoCloseable {
         public Sema build() {
             Settings settings = Settings.of(given);
             try {
-                return new Sema(new Sessions(settings, clock), settings.owner());
+                return new Sema(new Sessions(settings, clock, new Threads(threadFactory)), settings.owner());
             } catch (LinkageError e) {
                 String message = "the class path has an incompatible version of gRPC or protobuf:"
                         + " use the artifact io.github.semanode:semanode-shaded instead";
@@ -211,6 +213,11 @@ public final class Sema implements AutoCloseable {
 
         Builder clock(Clock.Source source) {
             clock = source;
+            return this;
+        }
+
+        Builder threads(ThreadFactory factory) {
+            threadFactory = factory;
             return this;
         }
 

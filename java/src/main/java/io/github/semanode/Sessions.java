@@ -13,10 +13,10 @@ final class Sessions {
     /** Written in the monitor. */
     private volatile Session latest;
 
-    Sessions(Settings settings, Clock.Source clock) {
+    Sessions(Settings settings, Clock.Source clock, Threads threads) {
         this.settings = settings;
         this.clock = clock;
-        this.latest = new Session(settings, new Clock(clock), new Threads());
+        this.latest = new Session(settings, new Clock(clock), threads);
     }
 
     /** Returns the session for a new call. If a replacement cannot be created, it throws, and the next call retries. */

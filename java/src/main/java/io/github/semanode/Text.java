@@ -6,8 +6,8 @@ import java.util.Objects;
 
 /** Checks and quotes lock names and owners. */
 final class Text {
+    static final int MAX_OWNER_BYTES = 256;
     private static final int MAX_NAME_BYTES = 512;
-    private static final int MAX_OWNER_BYTES = 256;
 
     private Text() {}
 
@@ -21,6 +21,15 @@ final class Text {
 
     static int utf8Length(String text) {
         return text.getBytes(UTF_8).length;
+    }
+
+    /** Returns the longest prefix of whole characters that has at most this many bytes of UTF-8. */
+    static String shorten(String text, int maxBytes) {
+        String prefix = text;
+        while (utf8Length(prefix) > maxBytes) {
+            prefix = prefix.substring(0, prefix.offsetByCodePoints(prefix.length(), -1));
+        }
+        return prefix;
     }
 
     static String quote(String text) {

@@ -42,7 +42,7 @@ final class Threads {
     private int pruneAt;
 
     Threads() {
-        this(task -> new Thread(null, task, "", 0, /* inheritThreadLocals= */ false));
+        this(Threads::newPlatformThread);
     }
 
     Threads(ThreadFactory factory) {
@@ -52,6 +52,10 @@ final class Threads {
     private Threads(ThreadFactory factory, Set<Thread> started) {
         this.factory = factory;
         this.started = started;
+    }
+
+    static Thread newPlatformThread(Runnable task) {
+        return new Thread(null, task, "", 0, /* inheritThreadLocals= */ false);
     }
 
     /** Returns the threads for the client's next session. */

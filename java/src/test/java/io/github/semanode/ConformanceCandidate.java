@@ -9,14 +9,17 @@ import com.google.gson.JsonObject;
 import java.time.Duration;
 import java.util.concurrent.Semaphore;
 
-/** The task of a campaign, which reports each term to the conformance suite. */
+/** The task of a campaign or a shard, which reports each term to the conformance suite. */
 final class ConformanceCandidate {
     private final String id;
+    private final String shard;
     private final Duration cleanupTime;
     private final boolean ignoresInterrupts;
     private final Semaphore failures = new Semaphore(0);
 
-    ConformanceCandidate(JsonObject command) {
+    /** The shard is empty for a campaign. */
+    ConformanceCandidate(JsonObject command, String shard) {
+        this.shard = shard;
         this.id = ConformanceDriver.text(command, "id");
         this.cleanupTime = ConformanceDriver.duration(command, "windDown").dividedBy(2);
         this.ignoresInterrupts = ConformanceDriver.text(command, "block").equals("ignoring");
@@ -42,10 +45,10 @@ final class ConformanceCandidate {
             }
         } catch (InterruptedException e) {
             NANOSECONDS.sleep(cleanupTime.toNanos());
-            reportEnd("canceled", confirmed);
+            reportEnd(hold, "canceled", confirmed);
             throw e;
         }
-        reportEnd("failed", confirmed);
+        reportEnd(hold, "failed", confirmed);
         throw new IllegalStateException("the suite made this term fail");
     }
 
@@ -58,8 +61,11 @@ final class ConformanceCandidate {
         return failures.tryAcquire(CHECK_INTERVAL.toNanos(), NANOSECONDS);
     }
 
-    private void reportEnd(String outcome, long confirmed) {
+    private void reportEnd(Hold hold, String outcome, long confirmed) {
         JsonObject ended = event("ended");
+        if (!shard.isEmpty()) {
+            ended.addProperty("token", Long.toString(hold.token()));
+        }
         ended.addProperty("outcome", outcome);
         ended.addProperty("confirmed", confirmed);
         emit(ended);
@@ -68,6 +74,9 @@ final class ConformanceCandidate {
     private JsonObject event(String type) {
         JsonObject event = ConformanceDriver.event(type);
         event.addProperty("id", id);
+        if (!shard.isEmpty()) {
+            event.addProperty("name", shard);
+        }
         event.addProperty("at", now());
         return event;
     }

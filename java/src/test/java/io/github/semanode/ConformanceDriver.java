@@ -36,6 +36,7 @@ final class ConformanceDriver {
             "ping",
             "wind-down",
             "campaign",
+            "spread",
             "handover",
             "tls",
             "access-token");
@@ -113,6 +114,7 @@ final class ConformanceDriver {
             case "open" -> clients.put(text(command, "client"), open(command));
             case "acquire" -> acquisitions.put(id, ConformanceAcquisition.start(lock(command), command));
             case "campaign" -> candidates.put(id, campaign(command));
+            case "spread" -> spread(command);
             case "release" -> release(id);
             case "cancel" -> acquisitions.get(id).cancel();
             case "touch-token", "release-token" -> useToken(command);
@@ -124,11 +126,24 @@ final class ConformanceDriver {
     }
 
     private ConformanceCandidate campaign(JsonObject command) {
-        Sema sema = clients.get(text(command, "client"));
-        Runtime.getRuntime().addShutdownHook(new Thread(sema::close));
-        ConformanceCandidate candidate = new ConformanceCandidate(command);
+        closeClientAtExit(command);
+        ConformanceCandidate candidate = new ConformanceCandidate(command, "");
         Election unused = newLock(command).campaign(candidate::lead); // closed with its client
         return candidate;
+    }
+
+    private void spread(JsonObject command) {
+        closeClientAtExit(command);
+        List<String> shards = command.getAsJsonArray("shards").asList().stream()
+                .map(JsonElement::getAsString)
+                .toList();
+        NamedLock.ShardTask task = (shard, hold) -> new ConformanceCandidate(command, shard).lead(hold);
+        ShardWorker unused = newLock(command).spread(shards, task); // closed with its client
+    }
+
+    private void closeClientAtExit(JsonObject command) {
+        Sema sema = clients.get(text(command, "client"));
+        Runtime.getRuntime().addShutdownHook(new Thread(sema::close));
     }
 
     private void release(String id) {
