@@ -53,6 +53,7 @@ public final class Manual implements AutoCloseable {
             import jakarta.persistence.*;
             import java.sql.*;
             import java.time.*;
+            import java.util.List;
             import java.util.concurrent.*;
             import java.util.concurrent.locks.*;
             import java.util.function.*;

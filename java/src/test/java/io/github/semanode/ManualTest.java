@@ -282,17 +282,23 @@ final class ManualTest {
         Future<?> result;
         try (Sema sema = Manual.builder().build()) {
             result = start(() -> call(manual.load(example), null, "run", sema));
-            boolean runsUntilClosed = example.code().contains("election.await()");
+            boolean runsUntilClosed = example.code().contains(".await();");
             if (runsUntilClosed) {
                 Await.until(
                         "it has printed",
-                        () -> result.isDone() || !Manual.output().isEmpty());
+                        () -> result.isDone()
+                                || Manual.output().size() >= example.prints().size());
             } else {
                 Await.until("it has ended", result::isDone);
             }
         }
         result.get(Await.LIMIT.toSeconds(), SECONDS);
-        assertThat(Manual.output()).isNotEmpty().isEqualTo(example.prints());
+        boolean printsConcurrently = example.code().contains(".spread(");
+        if (printsConcurrently) {
+            assertThat(Manual.output()).containsExactlyInAnyOrderElementsOf(example.prints());
+        } else {
+            assertThat(Manual.output()).isNotEmpty().isEqualTo(example.prints());
+        }
     }
 
     /**
