@@ -21,6 +21,14 @@ from typing import Any
 
 PATIENCE = 60  # seconds; generous because the machine may be busy
 
+RESTRICTED = {
+    "slow": ({"requests-per-second": 10, "burst": 3}, {"slow/": ["read", "acquire"]}),
+    "small": ({"holds": 4}, {"small/": ["read", "acquire"]}),
+    "no-read": ({}, {"no-read/": ["acquire"]}),
+    "no-shards": ({}, {"no-shards/groups/": ["read", "acquire"], "no-shards/workers/": ["acquire"]}),
+}
+"""The limits and permissions of further identities in the access file. Each has its access token in NAME.token."""
+
 
 class Nodes:
     """A cluster of the nodes n1, n2 and n3, in a temporary directory that `close` removes."""
@@ -162,24 +170,31 @@ class Nodes:
             return None
         return next((node["id"] for node in nodes if node.get("leader")), None)
 
+    def _make_token(self, identity: str) -> str:
+        """Write an access token to IDENTITY.token, and return its hash."""
+        output = self.run("token", "new", identity, "--out", str(self.directory / f"{identity}.token")).stderr
+        return next(word.strip('"[],') for word in output.split() if "sha256:" in word)
+
     def _make_certificates(self) -> None:
         files = self.directory
         self.run("cert", "ca", "--dir", str(files))
         self.run("cert", "node", "node", "--dir", str(files), "--host", "127.0.0.1")
         self.run("cert", "client", "jobs", "--dir", str(files))
         self.token_file = str(files / "billing.token")
-        output = self.run("token", "new", "billing", "--out", self.token_file).stderr
-        token_hash = next(word.strip('"[],') for word in output.split() if "sha256:" in word)
         access = {
             "identities": [
                 {"name": "jobs", "certificate": {"cn": ["jobs"]}},
-                {"name": "billing", "tokens": [token_hash]},
+                {"name": "billing", "tokens": [self._make_token("billing")]},
             ],
             "rules": [
                 {"who": ["jobs"], "names": [""], "rights": ["read", "acquire", "force"]},
                 {"who": ["billing"], "names": ["billing/"], "rights": ["read", "acquire"]},
             ],
         }
+        for name, (limits, permissions) in RESTRICTED.items():
+            access["identities"].append({"name": name, "tokens": [self._make_token(name)], "limits": limits})
+            for prefix, rights in permissions.items():
+                access["rules"].append({"who": [name], "names": [prefix], "rights": rights})
         (files / "access.yaml").write_text(json.dumps(access))  # JSON is YAML
         os.utime(files / "access.yaml", (0, 0))  # a node waits for seconds before it loads a newly modified file
         self.tls = {"ca": str(files / "ca.pem"), "cert": str(files / "jobs.pem"), "key": str(files / "jobs-key.pem")}
