@@ -2,7 +2,7 @@
 import { EventEmitter } from "node:events";
 import { syncBuiltinESMExports } from "node:module";
 import threads from "node:worker_threads";
-import { now } from "./virtual.js";
+import { NEVER, now } from "./virtual.js";
 
 const { CommandWriter } = await import("../dist/esm/channel.js");
 const { leaseTime } = await import("../dist/esm/clock.js");
@@ -32,6 +32,11 @@ export class FakeThread {
   script = [];
   acquires = [];
   releaseTimes = [];
+  /** Whether leases last forever, as if they were renewed. */
+  renews = false;
+  /** Receives the fields of each read. It returns the response or an error, or nothing for a read that hangs. */
+  onRead = () => {};
+  #hangingReads = new Set();
 
   constructor() {
     CommandWriter.prototype.write = ({ cancel, id, operation }) => {
@@ -44,11 +49,16 @@ export class FakeThread {
     return this.acquires.map(({ at }) => at);
   }
 
-  /** Revokes the latest lock. */
-  revoke() {
-    const { id, lease } = this.acquires.at(-1);
-    lease.cutOff("revoked", 0);
+  /** Revokes a lock, by default the latest. With the reason "maximum", its maximum hold time has passed instead. */
+  revoke({ id, lease } = this.acquires.at(-1), reason = "revoked") {
+    lease.cutOff(reason, 0);
     post(["cutoff", "", id]);
+  }
+
+  /** Ends a lock, as a forced release does. */
+  lose({ id, lease }) {
+    lease.end();
+    post(["done", "", id]);
   }
 
   /** Fails the latest acquire, which must be waiting. */
@@ -60,10 +70,18 @@ export class FakeThread {
     worker.emit("exit");
   }
 
-  #start(id, { op, request, time = RELEASE_TIME }) {
+  #start(id, { op, request, fields, time = RELEASE_TIME }) {
     if (op === "release" || op === "undo") this.releaseTimes.push(now());
     if (op === "acquire") this.#acquire(id, request);
+    else if (op === "call") this.#read(id, fields);
     else setTimeout(() => post(["done", true, id]), Math.round(time));
+  }
+
+  #read(id, fields) {
+    const result = this.onRead(fields);
+    if (result instanceof Error) post(["failed", packError(result), id]);
+    else if (result) post(["done", result, id]);
+    else this.#hangingReads.add(id);
   }
 
   #acquire(id, request) {
@@ -72,13 +90,14 @@ export class FakeThread {
     const result = this.script.shift() ?? "grant";
     if (result instanceof Error) post(["failed", packError(result), id]);
     if (result !== "grant") return;
-    acquire.lease = Lease.until(leaseTime() + request.ttl);
+    acquire.lease = Lease.until(leaseTime() + (this.renews ? NEVER : request.ttl));
     const { buffer, byteOffset } = acquire.lease.cells;
     post(["slab", buffer], ["granted", { token, parts: [request.fields], offset: byteOffset }, id]);
   }
 
-  /** Ends a wait or a renewal. */
+  /** Ends a read, a wait or a renewal. */
   #cancel(id) {
+    if (this.#hangingReads.delete(id)) post(["failed", packError(new SemaError("canceled")), id]);
     const acquire = this.acquires.find((acquire) => acquire.id === id);
     if (!acquire) return;
     acquire.canceled = true;

@@ -44,4 +44,10 @@ export async function use(client: Client, work: Work<number>): Promise<void> {
   acquired.detach();
   // @ts-expect-error: a leader must not hand on its lock
   client.campaign("a", (lock) => lock.detach());
+  // @ts-expect-error: nor may the work of a shard
+  client.spread("a", ["0"], (_, lock) => lock.detach());
+  // @ts-expect-error: a string is not a list of shards
+  client.spread("a", "01", () => {});
+  // @ts-expect-error: a worker is not an election
+  client.spread("a", ["0"], { ttl: 1000 }, () => {}).isLeader();
 }
