@@ -5,6 +5,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.IntStream;
 
 /** A worker's task that runs until it is interrupted, and records its calls. */
@@ -47,7 +48,8 @@ final class ShardCalls implements NamedLock.ShardTask {
 
     /** Waits until the shard's work runs. */
     Hold awaitHold(String shard) {
-        Await.until("shard " + shard + " runs", () -> running.containsKey(shard));
-        return running.get(shard);
+        AtomicReference<Hold> found = new AtomicReference<>();
+        Await.until("shard " + shard + " runs", () -> found.updateAndGet(none -> running.get(shard)) != null);
+        return found.get();
     }
 }

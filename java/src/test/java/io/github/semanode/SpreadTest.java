@@ -15,6 +15,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.ThreadFactory;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
@@ -106,18 +107,22 @@ class SpreadTest {
     void hungWorkIsNotCalledAgainEvenAfterARejoin(String cause) throws Exception {
         List<Hold> hung = new CopyOnWriteArrayList<>();
         Semaphore finish = new Semaphore(0);
-        Semaphore seconds = new Semaphore(0);
+        AtomicBoolean otherReturns = new AtomicBoolean();
+        AtomicInteger seconds = new AtomicInteger();
         NamedLock limited = cause.equals("atMost") ? lock.atMost(TTL.dividedBy(4)) : lock;
-        limited.spread(List.of("hangs", "returns"), (shard, hold) -> {
+        limited.spread(List.of("hangs", "other"), (shard, hold) -> {
             if (shard.equals("hangs")) {
                 hung.add(hold);
                 finish.acquireUninterruptibly();
+            } else if (otherReturns.get()) {
+                seconds.incrementAndGet();
             } else {
-                seconds.release();
+                first.run(shard, hold);
             }
         });
         try {
             Await.until("the work hangs", finish::hasQueuedThreads);
+            first.awaitHold("other");
             switch (cause) {
                 case "lost" -> cluster.cli("release", name + "/shards/hangs", "--force");
                 case "revoked" -> cluster.cli("revoke", name + "/shards/hangs", "--grace", "30m", "--wait", "0");
@@ -125,11 +130,14 @@ class SpreadTest {
             }
             clock.skip(sema, TTL.dividedBy(2)); // the renewal finds the cause
             Await.until("the work is notified", () -> !hung.get(0).isHeld());
+            Await.until(
+                    "the other shard is held", () -> first.awaitHold("other").isHeld());
 
+            // Only from now on, because a skip of the clock would end a release before the node has received it.
+            otherReturns.set(true);
             clock.skip(sema, TTL);
             Await.until("the membership is lost", () -> countWarnings("the membership was lost") == 1);
-            seconds.drainPermits();
-            Await.until("the worker has rejoined", () -> seconds.availablePermits() >= 3);
+            Await.until("the worker has rejoined", () -> seconds.get() >= 3);
             assertThat(hung).hasSize(1);
             assertThat(sema.get(name + "/shards/hangs").waiting()).isZero();
 
