@@ -171,7 +171,9 @@ describe("spread", { concurrency: true, timeout }, () => {
     it(`ends with an error for the identity ${identity}, and leaves its group`, async (t) => {
       const { done } = new Fleet(t, identity).start(clientOf(identity), numbers(4));
       await assert.rejects(done, DeniedError);
-      assert.equal(warnings.filter((warning) => warning.includes(`"${identity}`)).length, 1);
+      // The client may also warn that the undo of a canceled acquire was denied.
+      const fromWorker = new RegExp(`^(spread|worker|shard) "${identity}`);
+      assert.equal(warnings.filter((warning) => fromWorker.test(warning)).length, 1);
       const reader = clientOf("quota");
       await eventually(t, async () => (await collect(reader.list(`${identity}/`))).length === 0);
     });
