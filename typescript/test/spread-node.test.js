@@ -62,7 +62,7 @@ describe("spread", { concurrency: true, timeout }, () => {
     };
     const access = {
       identities: [
-        identity("rate", { "requests-per-second": 3 }),
+        identity("rate", { "requests-per-second": 8 }),
         identity("quota", { holds: 6 }),
         identity("no-read"),
         identity("no-shards"),
@@ -151,8 +151,8 @@ describe("spread", { concurrency: true, timeout }, () => {
 
   it("reaches even shares under a rate limit", async (t) => {
     const fleet = new Fleet(t, "rate");
-    const workers = numbers(2).map(() => fleet.start(clientOf("rate"), numbers(6)));
-    await fleet.awaitShares(workers, [3, 3]);
+    const workers = numbers(2).map(() => fleet.start(clientOf("rate"), numbers(40))); // each share exceeds the burst
+    await fleet.awaitShares(workers, [20, 20]);
     assert.ok(hasWarned(/"rate.*requests per second/), "the limit was not reached");
   });
 
