@@ -218,12 +218,14 @@ class SpreadTest {
         first.awaitHold("0");
         Background<Boolean> close = Background.run(worker::close);
         Background<Boolean> end = Background.run(worker::await);
-        lock.spread(ONE, second);
-        cluster.awaitWaiters(name + "/shards/0", 1);
-        assertThat(sema.get(new Shards(name, ONE).groupName()).holders()).hasSize(1);
-        assertThat(end.isBlocked()).isTrue();
-
-        finish.release();
+        try {
+            lock.spread(ONE, second);
+            cluster.awaitWaiters(name + "/shards/0", 1);
+            assertThat(sema.get(new Shards(name, ONE).groupName()).holders()).hasSize(1);
+            assertThat(end.isBlocked()).isTrue();
+        } finally {
+            finish.release();
+        }
         close.result();
         end.result();
         second.awaitHold("0");
