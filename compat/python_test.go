@@ -53,6 +53,14 @@ func TestPythonProgram(t *testing.T) {
 	})
 }
 
+// TestPythonUnreleasedAPI runs a program with this version's new API against older nodes.
+func TestPythonUnreleasedAPI(t *testing.T) {
+	t.Parallel()
+	forMultiReleases(t, func(t *testing.T, r release) {
+		command(t, python, pythonArgs("current.py", currentPythonPath, startOpenNode(t, r))...)
+	})
+}
+
 // TestPythonMultiLocks is like TestPythonProgram for the API that was released together with multi-locks, or later.
 func TestPythonMultiLocks(t *testing.T) {
 	t.Parallel()

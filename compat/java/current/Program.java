@@ -2,7 +2,11 @@ import io.github.semanode.Hold;
 import io.github.semanode.LockLostException;
 import io.github.semanode.NamedLock;
 import io.github.semanode.Sema;
+import io.github.semanode.ShardWorker;
 import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
 
 /**
  * Usage: Program ENDPOINT
@@ -16,6 +20,7 @@ record Program(NamedLock cart, Sema job) {
             Program program = new Program(checkout.lock("cart").ttl(Duration.ofMinutes(10)), job);
             program.handOver();
             program.detachEndedLock();
+            program.spread();
         }
     }
 
@@ -28,6 +33,29 @@ record Program(NamedLock cart, Sema job) {
         if (!job.releaseToken("cart", hold.token())) {
             throw new AssertionError("releaseToken did not find the lock");
         }
+    }
+
+    /** The first worker has to notice the second, which needs further reads of the group. */
+    private void spread() throws InterruptedException {
+        ShardWorker first = startWorker();
+        ShardWorker second = startWorker();
+        first.close();
+        second.close();
+        first.await();
+        second.await();
+    }
+
+    /** Returns a worker that has a shard. */
+    private ShardWorker startWorker() throws InterruptedException {
+        CountDownLatch started = new CountDownLatch(1);
+        ShardWorker worker = job.lock("feeds").spread(List.of("eu", "us"), (shard, hold) -> {
+            started.countDown();
+            Thread.sleep(Long.MAX_VALUE);
+        });
+        if (!started.await(60, TimeUnit.SECONDS)) {
+            throw new AssertionError("the worker got no shard");
+        }
+        return worker;
     }
 
     private void detachEndedLock() throws InterruptedException {
