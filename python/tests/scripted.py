@@ -86,8 +86,13 @@ class ScriptedNode(Server):
                 return
             status, payload = response
             text = payload if isinstance(payload, bytes) else json.dumps(payload).encode()
-            retry_after = "Retry-After: 1\r\n" if status in (429, 503) else ""
+            has_delay = status in (429, 503) and response != FULL
+            retry_after = "Retry-After: 1\r\n" if has_delay else ""
             writer.write(f"HTTP/1.1 {status} X\r\n{retry_after}Content-Length: {len(text)}\r\n\r\n".encode() + text)
+
+
+FULL = 429, {"error": {"code": "LIMIT", "message": "the node is full"}}
+"""Unlike the response to an exceeded rate, it has no Retry-After header."""
 
 
 def error(status: int, code: str) -> tuple[int, object]:

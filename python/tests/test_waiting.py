@@ -12,7 +12,7 @@ from datetime import timedelta
 
 import pytest
 from nodes import Nodes
-from scripted import ScriptedNode, Server, error
+from scripted import FULL, ScriptedNode, Server, error
 from support import PATIENCE, Network, eventually, held_elsewhere, long, no_fault, on_io_thread, output_of
 from virtual import NEVER, FakeNode, connected, in_virtual_time, success
 
@@ -299,7 +299,7 @@ async def test_waiter_keeps_its_position_at_a_full_node() -> None:
 
     Motivation: the node keeps spare memory for waiters that have a position.
     """
-    responses = REFUSED, error(429, "LIMIT"), GRANTED, (200, {"released": True})
+    responses = REFUSED, FULL, GRANTED, (200, {"released": True})
     async with ScriptedNode(*responses) as node, semanode.Client(node.address) as client, client.lock("a"):
         assert [sent.get("retry") for sent in node.requests] == [None, None, True]
         assert len({sent["attempt"] for sent in node.requests}) == 1
@@ -308,13 +308,23 @@ async def test_waiter_keeps_its_position_at_a_full_node() -> None:
 async def test_new_waiter_at_a_full_node_is_rejected_and_undone() -> None:
     """An older node may have queued the request that it rejects."""
     async with (
-        ScriptedNode(error(429, "LIMIT"), (200, {"released": True})) as node,
+        ScriptedNode(FULL, (200, {"released": True})) as node,
         semanode.Client(node.address) as client,
     ):
         with pytest.raises(semanode.LimitReached):
             await client.lock("a").acquire_async()
         await eventually(lambda: not semanode._runtime._io_thread.loop().cleanups, "the undo has finished")
         assert [sent["head"].split()[1] for sent in node.requests] == ["/v1/acquire", "/v1/release"]
+
+
+async def test_wait_that_exceeds_the_rate_limit_is_not_undone(monkeypatch: pytest.MonkeyPatch) -> None:
+    """An undo counts toward the rate and is never rejected, so callers that retry could exceed the rate forever."""
+    monkeypatch.setattr(semanode._runtime._timeouts, "SWITCH_TIME", PATIENCE)  # a slow rejection is undone
+    async with ScriptedNode(error(429, "LIMIT")) as node, semanode.Client(node.address) as client:
+        with pytest.raises(semanode.LimitReached):
+            await client.lock("a").acquire_async()
+        await eventually(lambda: not semanode._runtime._io_thread.loop().cleanups, "no undo is pending")
+        assert [sent["head"].split()[1] for sent in node.requests] == ["/v1/acquire"]
 
 
 async def test_wait_until_free(client: semanode.Client) -> None:
