@@ -181,6 +181,18 @@ scenario("a stale read cannot change the share, and delays a change by one TTL",
   assert.deepEqual(work.starts, [1000, 1000, 14_000, 14_000]);
 });
 
+scenario("a worker reads linearizably at a node that rejects stale reads", async ({ client, cluster, warnings }) => {
+  const work = stopsAfter(0);
+  const rejectsStale = () => cluster.reads.at(-1).stale && new sema.InvalidRequestError('unknown field "stale"');
+  cluster.fault = () => rejectsStale() || { holders: cluster.others };
+  cluster.others = [{ owner: "other" }];
+  client.spread("feeds", SHARDS, { ttl }, work);
+  await delay(2500);
+  cluster.others = [];
+  await delay(1000);
+  assert.deepEqual([work.running.length, warnings], [4, []]);
+});
+
 scenario("running work keeps its shard until a successor waits", async ({ client, cluster, warnings }) => {
   const work = stopsAfter(0);
   client.spread("feeds", SHARDS, work);
@@ -221,7 +233,7 @@ for (const kind of ["UnavailableError", "LimitReachedError", "UnauthenticatedErr
     cluster.fault = () => new sema[kind]("failed");
     await delay(2.5 * ttl);
     assert.deepEqual([work.running.length, work.starts.length], [2, 2]);
-    assert.deepEqual(warnings, Array(3).fill('spread "feeds": a read has failed, keeping the current shards: failed'));
+    assert.deepEqual(warnings, Array(3).fill('worker "feeds": a read has failed, keeping the current shards: failed'));
   });
 }
 
@@ -294,7 +306,7 @@ scenario("rejected credentials end a worker only if its membership has them", as
   client.spread("feeds", ["a"], work);
   await delay(2500);
   assert.deepEqual(work.running, ["a"]);
-  const ended = 'spread "feeds": the worker has ended: rejected';
+  const ended = 'worker "feeds": the worker has ended: rejected';
   assert.deepEqual(warnings, [ended, 'shard "feeds/shards/a": retrying: rejected']);
 });
 
@@ -305,7 +317,7 @@ for (const kind of ["DeniedError", "InvalidRequestError"]) {
     const worker = client.spread("feeds", SHARDS, stopsAfter(3000));
     await delay(5000); // the test runner fails on an unhandled rejection
     assert.deepEqual(cluster.releaseTimes, [1000, 4000, 4000]);
-    assert.deepEqual(warnings, ['spread "feeds": the worker has ended: rejected']);
+    assert.deepEqual(warnings, ['worker "feeds": the worker has ended: rejected']);
     await worker.close();
     await assert.rejects(worker.done, sema[kind]);
   });

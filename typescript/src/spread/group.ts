@@ -1,5 +1,6 @@
 import { monotonic } from "../clock.js";
 import type { Dispatcher } from "../dispatcher.js";
+import { InvalidRequestError } from "../errors.js";
 import type { Reads } from "../reads.js";
 import type { LockState } from "../types.js";
 import { assign } from "./assignment.js";
@@ -39,15 +40,22 @@ export class GroupView {
     const delay = this.#joinedAt + JOIN_DELAY - monotonic();
     if (delay > 0) await this.#dispatcher.sleep(delay, signal);
 
-    if (monotonic() - this.#readAt < ttl) {
-      const hint = this.#membersOf(await this.#reads.getStale(group, { signal }));
-      if (this.#isKnown(hint)) return;
-    }
+    const hasRecentRead = monotonic() - this.#readAt < ttl;
+    if (hasRecentRead && (await this.#seemsUnchanged(signal))) return;
     const members = this.#membersOf(await this.#reads.get(group, { signal }));
     this.#readAt = monotonic();
     if (this.#isKnown(members)) return;
     this.#workerOf = await assign(shards, members, () => this.#yield(signal));
     this.#members = members;
+  }
+
+  async #seemsUnchanged(signal: AbortSignal): Promise<boolean> {
+    try {
+      return this.#isKnown(this.#membersOf(await this.#reads.getStale(this.#plan.group, { signal })));
+    } catch (error) {
+      if (error instanceof InvalidRequestError) return false; // an older node has no stale reads
+      throw error;
+    }
   }
 
   /** Returns the live members in sorted order. They always include this worker. */

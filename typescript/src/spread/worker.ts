@@ -213,6 +213,6 @@ export class Spreader implements ShardWorker {
   }
 
   #warn(event: string): void {
-    process.emitWarning(`spread ${JSON.stringify(this.#plan.name)}: ${event}`, "SemaWarning");
+    process.emitWarning(`worker ${JSON.stringify(this.#plan.name)}: ${event}`, "SemaWarning");
   }
 }
