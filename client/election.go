@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/retry"
@@ -23,6 +25,7 @@ const leaderCheckTimeout = 5 * time.Second
 // context is canceled before the next term begins on any candidate. An Election is safe for concurrent use.
 type Election struct {
 	client   *Client
+	log      hclog.Logger
 	name     string
 	life     context.Context // canceled, with the reason as its cause, when the campaign ends
 	end      context.CancelCauseFunc
@@ -51,21 +54,21 @@ type Election struct {
 // Resign and Close, and otherwise lets it expire. When ctx is done, a leader keeps renewing the lock until one of
 // those calls, and logs a warning to [Config.Logger] after one TTL.
 func (c *Client) Campaign(ctx context.Context, name string, opts LockOptions) (*Election, error) {
-	return c.campaign(ctx, name, opts, false)
+	return c.campaign(ctx, name, opts, c.caller.log, false)
 }
 
 // CampaignOnDemand is like Campaign, but after a term it joins the queue again only when [Election.Await] is called.
 // A leader whose work hangs is therefore not elected again after a revocation. Call Await only from the loop that does
 // the work, and use Term elsewhere. A scheduler that calls only IsLeader needs Campaign.
 func (c *Client) CampaignOnDemand(ctx context.Context, name string, opts LockOptions) (*Election, error) {
-	return c.campaign(ctx, name, opts, true)
+	return c.campaign(ctx, name, opts, c.caller.log, true)
 }
 
-func (c *Client) campaign(ctx context.Context, name string, opts LockOptions, onDemand bool) (*Election, error) {
+func (c *Client) campaign(ctx context.Context, name string, opts LockOptions, log hclog.Logger, onDemand bool) (*Election, error) {
 	if err := errors.Join(sema.ValidateName(name), opts.validateForCampaign(name)); err != nil {
 		return nil, err
 	}
-	e := &Election{client: c, name: name, done: make(chan struct{}), joined: make(chan struct{}), elected: make(chan struct{})}
+	e := &Election{client: c, log: log, name: name, done: make(chan struct{}), joined: make(chan struct{}), elected: make(chan struct{})}
 	e.life, e.end = context.WithCancelCause(ctx)
 	go e.run(opts.withDefaults(), onDemand)
 	return e, nil
@@ -116,7 +119,7 @@ func (e *Election) run(opts LockOptions, onDemand bool) {
 		case isPermanent(err), errors.Is(err, sema.ErrUnauthenticated) && !e.hasJoined():
 			e.end(err)
 		case e.life.Err() == nil:
-			e.client.caller.log.Warn("campaign failed, retrying", "name", e.name, "error", err)
+			e.log.Warn("campaign failed, retrying", "name", e.name, "error", err)
 			select {
 			case <-time.After(backoff.Next()):
 			case <-e.life.Done():
@@ -125,7 +128,7 @@ func (e *Election) run(opts LockOptions, onDemand bool) {
 	}
 	e.unclosed = time.AfterFunc(opts.ttl(), func() {
 		if lock := e.latest(); lock != nil && !lock.lease.Check() {
-			e.client.caller.log.Warn("campaign ended but still holds its lock, call Close", "name", e.name, "token", lock.Token())
+			e.log.Warn("campaign ended but still holds its lock, call Close", "name", e.name, "token", lock.Token())
 		}
 	})
 }
@@ -216,7 +219,7 @@ func (e *Election) IsLeader(ctx context.Context) error {
 			return ErrNotElected
 		}
 	}
-	e.client.caller.log.Error("cannot determine the elected leader", "name", e.name, "error", err)
+	e.log.Error("cannot determine the elected leader", "name", e.name, "error", err)
 	return fmt.Errorf("election %q: %w", e.name, err)
 }
 

@@ -34,6 +34,7 @@ const (
 //
 // Spread continues through outages. It ends when ctx is done, or at an error that a retry cannot fix, such as
 // [sema.ErrDenied]. It then waits until all calls of work have returned, releases the locks, and returns the reason.
+// That is never nil: after an ordinary stop, it is the cause of ctx.
 func (c *Client) Spread(ctx context.Context, name string, shards []string, opts LockOptions,
 	work func(ctx context.Context, shard string, lock *Lock) error) error {
 	opts = opts.withDefaults()
@@ -47,7 +48,7 @@ func (c *Client) Spread(ctx context.Context, name string, shards []string, opts 
 	key := newWorkerKey()
 	w := &worker{
 		client:  c,
-		log:     c.caller.first.log,
+		log:     c.caller.log,
 		name:    name,
 		group:   groupName(name, shards),
 		member:  memberOwner(opts.Owner, key),
@@ -57,12 +58,14 @@ func (c *Client) Spread(ctx context.Context, name string, shards []string, opts 
 		fail:    fail,
 		runners: map[string]*shardRunner{},
 	}
-	if w.log == nil {
+	if !c.hasLogger {
 		w.log = semaslog.New(slog.Default())
+		w.logsLosses = true
 	}
 
 	group := sema.Part{Name: w.group, Permits: maxWorkers}
-	membership, err := c.Campaign(ctx, workerName(name, key), LockOptions{Owner: w.member, TTL: opts.ttl(), Also: []sema.Part{group}})
+	memberOpts := LockOptions{Owner: w.member, TTL: opts.ttl(), Also: []sema.Part{group}}
+	membership, err := c.campaign(ctx, workerName(name, key), memberOpts, w.log, false)
 	if err != nil {
 		return err
 	}
@@ -89,7 +92,7 @@ func validateSpread(name string, shards []string, opts LockOptions) error {
 		errs = append(errs, &sema.InvalidError{Field: "Also", Value: opts.Also[0].Name, Limit: "empty, because each shard has its own lock"})
 	}
 	if len(shards) == 0 || len(shards) > maxShards {
-		errs = append(errs, &sema.InvalidError{Field: "shards", Value: fmt.Sprint(len(shards)), Limit: "1 to 1000 different names"})
+		errs = append(errs, &sema.InvalidError{Field: "number of shards", Value: fmt.Sprint(len(shards)), Limit: "1 to 1000"})
 	}
 	for _, shard := range shards {
 		if err := validateShard(name, shard); err != nil {

@@ -73,19 +73,23 @@ func (r *shardRunner) callWork(lock *Lock) {
 	}
 }
 
-// warnUntil logs a warning for each TTL that passes between the cancellation of the work and its return.
+// warnUntil logs a loss, and a warning for each TTL that passes between the cancellation of the work and its return.
 func (r *shardRunner) warnUntil(returned <-chan struct{}, lock *Lock) {
+	w := r.worker
 	select {
 	case <-returned:
-		return
 	case <-lock.Context().Done():
+	}
+	cause := context.Cause(lock.Context())
+	if w.logsLosses && errors.Is(cause, sema.ErrLost) {
+		w.log.Warn("lock lost", "name", r.name, "token", lock.Token(), "cause", cause)
 	}
 	for {
 		select {
 		case <-returned:
 			return
-		case <-time.After(r.worker.opts.ttl()):
-			r.worker.log.Warn("the work has not stopped", "name", r.name, "token", lock.Token(), "cause", context.Cause(lock.Context()))
+		case <-time.After(w.opts.ttl()):
+			w.log.Warn("the work has not stopped", "name", r.name, "token", lock.Token(), "cause", cause)
 		}
 	}
 }

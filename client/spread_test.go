@@ -392,25 +392,38 @@ func runInChild(t *testing.T) (output string, err error) {
 	return string(text), err
 }
 
-func spreadInChild(t *testing.T, work workFunc) {
+func TestSpreadDoesNotHidePanic(t *testing.T) {
+	if os.Getenv(spreadChildEnv) == "" {
+		if output, err := runInChild(t); err == nil || !strings.Contains(output, "panic: the feed is corrupt") {
+			t.Errorf("the process ended with %v:\n%s", err, output)
+		}
+		return
+	}
 	withLocalClient(t, func(t *testing.T, _ *fakenode.Node, c *client.Client) {
+		work := func(context.Context, string, *client.Lock) error { panic("the feed is corrupt") }
 		_ = c.Spread(withTimeout(t, settleTime), "feeds", numbered(1), client.LockOptions{}, work)
 	})
 }
 
-func TestSpreadDoesNotHidePanic(t *testing.T) {
-	if os.Getenv(spreadChildEnv) != "" {
-		spreadInChild(t, func(context.Context, string, *client.Lock) error { panic("the feed is corrupt") })
-	} else if output, err := runInChild(t); err == nil || !strings.Contains(output, "panic: the feed is corrupt") {
-		t.Errorf("the process ended with %v:\n%s", err, output)
-	}
-}
-
 func TestSpreadWithoutLoggerWarnsThroughSlog(t *testing.T) {
-	if os.Getenv(spreadChildEnv) != "" {
-		slog.SetDefault(slog.New(slog.NewTextHandler(os.Stdout, nil)))
-		spreadInChild(t, func(context.Context, string, *client.Lock) error { return errors.New("the feed is down") })
-	} else if output, err := runInChild(t); err != nil || !strings.Contains(output, `error="the feed is down"`) {
-		t.Errorf("the process ended with %v:\n%s", err, output)
+	if os.Getenv(spreadChildEnv) == "" {
+		output, err := runInChild(t)
+		for _, want := range []string{"at most 1 locks", `msg="lock lost"`, `error="the feed is down"`} {
+			if err != nil || !strings.Contains(output, want) {
+				t.Errorf("the process ended with %v, and did not log %s:\n%s", err, want, output)
+			}
+		}
+		return
 	}
+	slog.SetDefault(slog.New(slog.NewTextHandler(os.Stdout, nil)))
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+		node.Intercept(func(context.Context, any, func() error) error { return &sema.LimitError{Of: "locks", Most: 1} })
+		time.AfterFunc(time.Second, func() { node.Intercept(nil) })
+		work := func(ctx context.Context, _ string, lock *client.Lock) error {
+			node.End(lock.Name())
+			<-ctx.Done()
+			return errors.New("the feed is down")
+		}
+		_ = c.Spread(withTimeout(t, time.Minute), "feeds", numbered(1), client.LockOptions{}, work)
+	})
 }

@@ -23,6 +23,7 @@ const (
 type worker struct {
 	client      *Client
 	log         hclog.Logger
+	logsLosses  bool // the client has no logger, so it does not log them itself
 	name, group string
 	member      string // this worker's owner in the group
 	shards      []string
