@@ -113,16 +113,15 @@ func (f *fleet) addIdle(count int, shards []string) {
 	}
 }
 
-// pass lets time pass, and returns the number of calls that have started in it.
+// pass lets time pass, and returns the number of calls that have started since it last returned.
 func (f *fleet) pass(d time.Duration) (starts int) {
-	f.mu.Lock()
-	f.starts = 0
-	f.mu.Unlock()
 	time.Sleep(d)
 	synctest.Wait()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.starts
+	starts = f.starts
+	f.starts = 0
+	return starts
 }
 
 // requireShares requires that no shard has two calls, and that the workers have these numbers of calls, in any order.
