@@ -127,3 +127,21 @@ func TestRetriedUnlockReportsLapsedLease(t *testing.T) {
 		})
 	}
 }
+
+// The cause of a cancellation may be one of Sema's errors, as when an election is closed. It is not the node's response.
+func TestLocalLockIsUndoneIfCanceledDuringGrant(t *testing.T) {
+	for _, cause := range []error{context.Canceled, sema.ErrClosed, sema.ErrDenied, sema.ErrNotHeld, sema.ErrLost} {
+		withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+			for range 20 { // the grant and the cancellation are both ready, so either may win
+				ctx, cancel := context.WithCancelCause(t.Context())
+				node.Intercept(func(_ context.Context, _ any, apply func() error) error {
+					cancel(cause)
+					return apply()
+				})
+				if _, err := c.Lock(ctx, "a", client.LockOptions{}); err == nil || node.Holder("a").Token != 0 {
+					t.Fatalf("with the cause %q, Lock returned %v and left the holder %+v", cause, err, node.Holder("a"))
+				}
+			}
+		})
+	}
+}

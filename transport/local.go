@@ -187,7 +187,7 @@ func (s *localStream[M]) send(m M) error {
 	case s.messages <- m:
 		return nil
 	case <-s.ctx.Done():
-		return context.Cause(s.ctx)
+		return s.ctx.Err() // the cause may be a Sema error, which the client would take for a response without effect
 	}
 }
 
