@@ -147,3 +147,55 @@ func (s *scene) holdAtTarget(accessToken string) (holder *acquisition) {
 	})
 	return holder
 }
+
+// rateLimitedWaits: a client does not keep undoing waits that the rate limit rejects. An undo counts toward the rate and is never
+// rejected, so the undos of callers that retry could keep their identity above its rate forever. The node delays its
+// rejections, and a client must undo a request whose response it has stopped waiting for, so the first undos are allowed.
+func rateLimitedWaits(s *scene) {
+	const waits = 3 * limitedRate
+	node := s.cluster.Target()
+	releases := func() float64 {
+		count, err := node.Calls(s.ctx, "Release")
+		s.must(err)
+		return count
+	}
+	c := s.openWithToken(s.driver, s.cluster.Endpoints(), limitedToken)
+
+	var holders []*acquisition
+	s.eventually(func(ctx context.Context) error {
+		_, err := node.ExhaustRate(ctx, limitedToken)
+		s.must(err)
+		before := releases()
+		acquired := c.acquireOrFail(waits)
+		holders = append(holders, acquired...)
+		rejected := waits - len(acquired)
+		s.sleep(time.Second) // an undo can follow the error
+		if undos := releases() - before; rejected == 0 || undos > 0 {
+			return fmt.Errorf("the client has sent %v undos for %d rejected waits", undos, rejected)
+		}
+		return nil
+	})
+	s.releaseAll(holders)
+}
+
+// acquireOrFail waits concurrently for free locks, and returns those that it has acquired. The other waits must fail.
+func (c *client) acquireOrFail(count int) (holders []*acquisition) {
+	var all []*acquisition
+	for range count {
+		all = append(all, c.acquire(c.scene.uniqueID("free"), options{}))
+	}
+	for _, a := range all {
+		c.scene.eventually(func(context.Context) error {
+			if !closed(a.acquired) && !closed(a.ended) {
+				return fmt.Errorf("%s is still waiting for a free lock", a.ID)
+			}
+			return nil
+		})
+		if closed(a.acquired) {
+			holders = append(holders, a)
+		} else {
+			a.awaitOutcome(protocol.Failed)
+		}
+	}
+	return holders
+}

@@ -33,6 +33,8 @@ var (
 
 	httpBalanced = nodes.Config{HTTPBalancer: true}
 	rateLimited  = nodes.Config{HTTPBalancer: true, AccessTokens: []string{limitedToken}, RequestRate: limitedRate}
+
+	rateLimitedNode = nodes.Config{Metrics: true, AccessTokens: []string{limitedToken}, RequestRate: limitedRate}
 )
 
 func guardedBehind(balancers int) nodes.Config {
@@ -71,6 +73,7 @@ var scenarios = []scenario{
 	{name: "HTTPBalancerFollowerPaused", run: httpBalancerFollowerPaused, target: nodes.Follower, cluster: httpBalanced},
 	{name: "HTTPBalancerSlowNode", run: httpBalancerSlowNode, cluster: httpBalanced},
 	{name: "HTTPBalancerRateLimit", run: httpBalancerRateLimit, cluster: rateLimited, requires: features{protocol.FeatureAccessToken}},
+	{name: "RateLimitedWaits", run: rateLimitedWaits, cluster: rateLimitedNode, requires: features{protocol.FeatureAccessToken}},
 	{name: "FollowerCannotForward", run: followerCannotForward, target: nodes.Follower},
 	{name: "RecreatedCluster", run: recreatedCluster},
 	{name: "LeaderAddressOfAnotherCluster", run: leaderAddressOfAnotherCluster},

@@ -32,26 +32,52 @@ func (c *Cluster) Commands(ctx context.Context) (total float64, err error) {
 	return total, nil
 }
 
+// Calls returns how many requests of a method, such as "Get", the node has completed. It requires [Config.Metrics].
+func (n *Node) Calls(ctx context.Context, method string) (total float64, err error) {
+	text, err := n.metrics(ctx)
+	if err != nil {
+		return 0, err
+	}
+	for line := range strings.Lines(text) {
+		series, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if !strings.HasPrefix(series, "sema_calls_total{") || !strings.Contains(series, "method="+strconv.Quote(method)) {
+			continue
+		}
+		calls, err := strconv.ParseFloat(value, 64)
+		if err != nil {
+			return 0, err
+		}
+		total += calls
+	}
+	return total, nil
+}
+
 // metric returns the value of a metric without labels.
 func (n *Node) metric(ctx context.Context, name string) (float64, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.metricsAddr+"/metrics", nil)
+	text, err := n.metrics(ctx)
 	if err != nil {
 		return 0, err
 	}
-	req.Header.Set("Accept-Encoding", "identity") // saves CPU time
-	resp, err := n.transport.RoundTrip(req)
-	if err != nil {
-		return 0, err
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		return 0, err
-	}
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(text) {
 		if value, found := strings.CutPrefix(line, name+" "); found {
 			return strconv.ParseFloat(strings.TrimSpace(value), 64)
 		}
 	}
 	return 0, fmt.Errorf("%s is missing", name)
+}
+
+// metrics returns all metrics in Prometheus's text format.
+func (n *Node) metrics(ctx context.Context) (string, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.metricsAddr+"/metrics", nil)
+	if err != nil {
+		return "", err
+	}
+	req.Header.Set("Accept-Encoding", "identity") // saves CPU time
+	resp, err := n.transport.RoundTrip(req)
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	return string(text), err
 }
