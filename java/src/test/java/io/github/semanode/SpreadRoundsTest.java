@@ -6,12 +6,15 @@ import static io.github.semanode.internal.proto.Call.RequestCase.TOUCH;
 import static io.github.semanode.internal.proto.Call.RequestCase.WAIT;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.assertj.core.api.Assertions.tuple;
 import static org.junit.jupiter.api.parallel.ExecutionMode.CONCURRENT;
 
 import io.github.semanode.internal.proto.ErrorCode;
 import io.github.semanode.internal.proto.GetResponse;
 import io.github.semanode.internal.proto.Info;
+import io.github.semanode.internal.proto.Part;
 import io.github.semanode.internal.proto.Sharing;
+import io.github.semanode.internal.proto.Terms;
 import java.time.Duration;
 import java.util.List;
 import java.util.Set;
@@ -52,6 +55,20 @@ class SpreadRoundsTest extends VirtualTimeFixture {
         assertRejected(feeds.waitLimit(Duration.ZERO), ONE, "waitLimit");
         assertRejected(feeds.windDown(Duration.ofMillis(TTL)), ONE, "windDown");
         assertThat(arrived(WAIT)).isEmpty();
+    }
+
+    @Test
+    void workerWaitsForOneOfAHundredPermitsOfItsGroup() {
+        feeds.spread(ONE, calls);
+        FakeCall membership = next(WAIT);
+        Terms terms = membership.request().getWait().getTerms();
+        assertThat(terms.getExtra().getAlsoList())
+                .extracting(Part::getName, Part::getPermits)
+                .containsExactly(tuple(new Shards(name, ONE).groupName(), 100));
+
+        membership.queue();
+        membership.grant(info -> info.setSharing(Sharing.newBuilder().setTerms(terms)));
+        nextRead(false);
     }
 
     @Test
