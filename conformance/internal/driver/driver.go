@@ -66,12 +66,16 @@ func Start(ctx context.Context, cfg Config, logPath string) (*Driver, error) {
 	if err != nil {
 		return nil, err
 	}
-	stdout, err := cmd.StdoutPipe()
+	// Reaping the process would close the pipe of cmd.StdoutPipe, even before its last events have been read.
+	stdout, driverEnd, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
+	cmd.Stdout = driverEnd
 	process, err := proc.Start(cmd, logPath)
+	_ = driverEnd.Close() // the driver has its own copy
 	if err != nil {
+		_ = stdout.Close()
 		return nil, fmt.Errorf("start driver: %w", err)
 	}
 	d := &Driver{
@@ -83,6 +87,7 @@ func Start(ctx context.Context, cfg Config, logPath string) (*Driver, error) {
 	}
 	go func() {
 		defer close(d.done)
+		defer stdout.Close()
 		d.err = d.dispatch(stdout)
 	}()
 	ready, err := d.reply(ctx, protocol.EventReady)
