@@ -7,32 +7,65 @@ import (
 	"testing"
 )
 
+const (
+	changelog    = "CHANGELOG.md"
+	upgradeNotes = "docs/operating/upgrade-notes.md"
+)
+
 var releaseList = regexp.MustCompile(`(?m)^all_releases=\((.*)\)$`)
 
-// The changelog has a section for each release that compat/check lists. As docs/concepts/guarantees.md promises, each section
-// lists the required actions of an upgrade. The oldest release is exempt, because there is no upgrade to it.
-func TestChangelogListsRequiredActions(t *testing.T) {
+// The changelog has "Unreleased" and the newest release that compat/check lists. The upgrade notes have all others.
+func TestEveryReleaseHasOneSection(t *testing.T) {
 	t.Chdir(root)
-	var released []string
-	sections := strings.Split(read(t, "CHANGELOG.md"), "\n## ")[1:]
-	for i, section := range sections {
-		name, body, _ := strings.Cut(section, "\n")
-		if name == "Unreleased" {
-			continue
-		}
-		released = append(released, name)
-		oldest := i == len(sections)-1
-		if !oldest && !strings.Contains(body, "\n### Required actions\n") {
-			t.Errorf(`release %s has no heading "Required actions" in CHANGELOG.md`, name)
-		}
-	}
-
 	match := releaseList.FindStringSubmatch(read(t, "compat/check"))
 	if match == nil {
 		t.Fatal("compat/check has no list of releases")
 	}
-	slices.Reverse(released)
-	if want := strings.Fields(match[1]); !slices.Equal(released, want) {
-		t.Errorf("CHANGELOG.md has the releases %v, but compat/check has %v", released, want)
+	releases := strings.Fields(match[1])
+	slices.Reverse(releases)
+
+	wantByPage := map[string][]string{
+		changelog:    {"Unreleased", releases[0]},
+		upgradeNotes: releases[1:],
 	}
+	for page, want := range wantByPage {
+		var got []string
+		for _, section := range releaseSections(t, page) {
+			got = append(got, section.name)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s has the sections %v, but the releases in compat/check require %v", page, got, want)
+		}
+	}
+}
+
+// As docs/concepts/guarantees.md promises, each release lists the required actions of an upgrade. The oldest release is
+// exempt, because there is no upgrade to it.
+func TestChangelogListsRequiredActions(t *testing.T) {
+	t.Chdir(root)
+	sections := slices.Concat(releaseSections(t, changelog), releaseSections(t, upgradeNotes))
+	for i, section := range sections {
+		oldest := i == len(sections)-1
+		if oldest || section.name == "Unreleased" {
+			continue
+		}
+		if !strings.Contains(section.body, "\n### Required actions\n") {
+			t.Errorf(`release %s has no heading "Required actions"`, section.name)
+		}
+	}
+}
+
+type releaseSection struct {
+	name string
+	body string
+}
+
+// releaseSections returns the second-level sections of page, in their order.
+func releaseSections(t *testing.T, page string) []releaseSection {
+	var sections []releaseSection
+	for _, text := range strings.Split(read(t, page), "\n## ")[1:] {
+		name, body, _ := strings.Cut(text, "\n")
+		sections = append(sections, releaseSection{name: name, body: body})
+	}
+	return sections
 }
