@@ -32,6 +32,7 @@ type observations struct {
 	queued          protocol.Micros // after the suite saw it in the queue
 	forced          protocol.Micros // before the suite released it by force
 	excused         protocol.Micros // from when the client cannot stop the block, see pausedHolder
+	notified        protocol.Micros // after the report of a loss arrived
 	finished        protocol.Micros // after the last event arrived
 	acquired, ended protocol.Event
 }
@@ -60,6 +61,7 @@ func (a *acquisition) record(event protocol.Event) {
 			o.acquired = event
 			close(a.acquired)
 		case event.Type == protocol.EventLost && !closed(a.lost):
+			o.notified = protocol.Now()
 			close(a.lost)
 		case event.Type == protocol.EventStopping && !closed(a.stopping):
 			close(a.stopping)

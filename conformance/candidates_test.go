@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/conformance/internal/driver"
+	"github.com/semanode/sema/conformance/internal/stall"
 	"github.com/semanode/sema/conformance/protocol"
 )
 
@@ -154,5 +155,5 @@ func (e *election) requireOrder(earlier, later term) {
 	if stoppedInTime || passedLateCheck {
 		e.failf("%s", failure)
 	}
-	e.stalls.failf("%s", failure)
+	e.stalls.failf(stall.Before(began, electionTTL), "%s", failure)
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/conformance/internal/driver"
+	"github.com/semanode/sema/conformance/internal/stall"
 	"github.com/semanode/sema/conformance/protocol"
 )
 
@@ -57,10 +58,11 @@ type fleet struct {
 	stateMu sync.Mutex
 	workers []*shardWorker
 	calls   []*shardCall
+	excuses map[string]error // by failure
 }
 
 func (s *scene) newFleet() *fleet {
-	f := &fleet{scene: s}
+	f := &fleet{scene: s, excuses: map[string]error{}}
 	f.stalls = s.measureStallsOf(f.probe)
 	return f
 }
@@ -253,10 +255,28 @@ func (f *fleet) starts() int {
 // requireNoMoves requires that no call starts or ends for longer than the TTL.
 func (f *fleet) requireNoMoves(event string) {
 	before := f.starts()
+	began := protocol.Now()
 	f.sleep(spreadTTL + time.Second)
-	if err := f.checkSettled(before); err != nil {
-		f.failUnlessStalled(fmt.Sprintf("during %s: %v", event, err))
+	err := f.checkSettled(before)
+	if err == nil {
+		return
 	}
+	f.stateMu.Lock()
+	defer f.stateMu.Unlock()
+	f.failUnlessStalled(f.firstMoveAfter(began), fmt.Sprintf("during %s: %v", event, err))
+}
+
+// firstMoveAfter returns when a call next started or ended, or else the current time. The caller must hold stateMu.
+func (f *fleet) firstMoveAfter(since protocol.Micros) protocol.Micros {
+	first := protocol.Now()
+	for _, call := range f.calls {
+		for _, at := range []protocol.Micros{call.acquired.At, call.ended.At} {
+			if at > since {
+				first = min(first, at)
+			}
+		}
+	}
+	return first
 }
 
 // requireNoOverlap requires that each call has ended before the shard's call with the next token began.
@@ -278,16 +298,26 @@ func (f *fleet) requireNoOverlap() {
 		case earlier.ended.Confirmed > began:
 			f.failf("%v passed a check after %v had begun", earlier, later)
 		case earlier.ended.At > began && !earlier.interrupted:
-			f.failUnlessStalled(fmt.Sprintf("%v ended after %v had begun", earlier, later))
+			f.failUnlessStalled(began, fmt.Sprintf("%v ended after %v had begun", earlier, later))
 		}
 	}
 }
 
-// failUnlessStalled is like [stallMeter.failf], but after a stall the remaining events still run.
-func (f *fleet) failUnlessStalled(failure string) {
-	if stall := f.stalls.record(); stall > maxStall {
-		f.t.Logf("%v, because the machine stalled for %v: %s", errNotJudged, stall, failure)
-		return
+// failUnlessStalled fails the scenario, unless the machine stalled in the TTL before the failure. It then records the
+// excuse, and the remaining events still run. The caller must hold stateMu.
+func (f *fleet) failUnlessStalled(at protocol.Micros, failure string) {
+	f.excuses[failure] = f.stalls.excuse(stall.Before(at, spreadTTL), failure)
+}
+
+// skipIfExcused skips the test if a stall has excused a failure.
+func (f *fleet) skipIfExcused() {
+	f.stateMu.Lock()
+	defer f.stateMu.Unlock()
+	var excuses []error
+	for _, failure := range slices.Sorted(maps.Keys(f.excuses)) {
+		excuses = append(excuses, f.excuses[failure])
 	}
-	f.failf("%s", failure)
+	if len(excuses) > 0 {
+		skipNotJudged(f.t, excuses...)
+	}
 }

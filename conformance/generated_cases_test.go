@@ -3,7 +3,9 @@
 package conformance
 
 import (
+	"context"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -118,8 +120,8 @@ func (s *subject) runCase(c caseClient, name string, plan schedule.Acquisition) 
 		c.startRotation() // before the client's first probe, which must reach another node
 		rival = s.rival(name).awaitQueued().exemptFromFIFO()
 		ready()
-		<-s.run.at(plan.Unblock)
-		s.record(c.adapt(s.checkTurn(blocker, a, rival, lease, since)))
+		dropped := s.watchPosition(a, plan.Unblock)
+		s.record(c.adapt(s.checkTurn(blocker, a, rival, lease, since, dropped)))
 	}
 
 	if s.entersDuringFaults(a) {
@@ -165,8 +167,36 @@ func (s *subject) entersDuringFaults(a *acquisition) bool {
 	return closed(a.acquired)
 }
 
+// watchPosition reads the queue until the given time of the schedule. It returns the span in which the waiter can have
+// lost the first position, which has no end if the waiter still has it.
+func (s *subject) watchPosition(waiter *acquisition, until time.Duration) judge.Span {
+	const interval = time.Second
+	end := s.run.at(until)
+	dropped := judge.Span{From: s.run.meter.now(), To: math.MaxInt64}
+	for {
+		select {
+		case <-end:
+			return dropped
+		case <-time.After(interval):
+		}
+		began := s.run.meter.now()
+		ctx, cancel := context.WithTimeout(s.ctx, interval/4) // a failover must not delay the schedule
+		lock, err := s.cluster.Observer().Get(ctx, waiter.Name)
+		cancel()
+		if err != nil {
+			continue
+		}
+		if slices.Index(lock.Queue, nodes.Waiter{Owner: waiter.Owner}) != 0 {
+			dropped.To = s.run.meter.now()
+			<-end
+			return dropped
+		}
+		dropped.From = began
+	}
+}
+
 // checkTurn releases the blocker, and returns whether the waiter acquires the lock before the rival behind it.
-func (s *subject) checkTurn(blocker, waiter, rival *acquisition, lease judge.Lease, since time.Duration) finding {
+func (s *subject) checkTurn(blocker, waiter, rival *acquisition, lease judge.Lease, since time.Duration, dropped judge.Span) finding {
 	unblocked := s.run.meter.now()
 	blocker.release()
 	select {
@@ -177,11 +207,15 @@ func (s *subject) checkTurn(blocker, waiter, rival *acquisition, lease judge.Lea
 		s.failf("neither waiter for %s has acquired it", waiter.Name)
 	}
 	waited := judge.Span{From: since, To: s.run.meter.now()}
+	lost := !closed(waiter.acquired)
 	f := finding{property: fairness, applies: func(m judge.Measurements) bool {
+		if lost {
+			m = m.WithStallsIn(judge.Span{From: dropped.From - lease.TTL, To: dropped.To})
+		}
 		// A waiter also misses its turn if it cannot confirm its grant.
 		return m.MustKeepPosition(waited) && m.MustKeepLock(lease, judge.Span{From: unblocked, To: waited.To})
 	}}
-	if !closed(waiter.acquired) {
+	if lost {
 		f.violation = fmt.Errorf("the waiter for %s lost its position in %v %s", waiter.Name, waited, waiter.observations().ended.Error)
 	}
 	return f

@@ -230,6 +230,8 @@ func (s *subject) judge(m judge.Measurements, r *results) error {
 	if err := s.checkHistory(); err != nil {
 		errs = append(errs, fmt.Errorf("%s: %w", safety.Name, err))
 	}
+	withoutStalls := m
+	withoutStalls.Stalls = nil
 	for _, f := range s.findings {
 		applies := f.applies == nil || f.applies(m)
 		r.count(f.property, applies)
@@ -237,6 +239,8 @@ func (s *subject) judge(m judge.Measurements, r *results) error {
 		case f.violation == nil:
 		case applies:
 			errs = append(errs, fmt.Errorf("%s: %w", f.property.Name, f.violation))
+		case f.applies(withoutStalls):
+			fmt.Printf("Generated/%s: seed %d: %v, because the machine stalled: %v\n", s.config.Name, s.run.seed, errNotJudged, f.violation)
 		case *explain:
 			s.t.Logf("seed %d: outside the contract: %v", s.run.seed, f.violation)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/conformance/internal/nodes"
+	"github.com/semanode/sema/conformance/internal/stall"
 	"github.com/semanode/sema/conformance/protocol"
 )
 
@@ -108,7 +109,7 @@ func rejectedTokenConnections(s *scene) {
 		for _, b := range s.cluster.Balancers() {
 			opened := b.AcceptedBefore(until) - b.AcceptedBefore(began)
 			if opened > limit { // a late response rightly causes a further connection
-				stalls.failf("the client opened %d connections to one endpoint, want at most %d", opened, limit)
+				stalls.failf(stall.Period{From: began, To: until}, "the client opened %d connections to one endpoint, want at most %d", opened, limit)
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/semanode/sema/conformance/internal/driver"
 	"github.com/semanode/sema/conformance/internal/nodes"
+	"github.com/semanode/sema/conformance/internal/stall"
 	"github.com/semanode/sema/conformance/protocol"
 )
 
@@ -35,7 +36,7 @@ func testElection(t *testing.T, semanode string, drivers []driver.Config) {
 		e.terminateLeaders()
 	})
 	if errors.Is(err, errNotJudged) {
-		t.Skip(err)
+		skipNotJudged(t, err)
 	}
 	if err != nil {
 		t.Errorf("%v\n\n%s", err, s.timeline())
@@ -112,7 +113,9 @@ func (e *election) terminateLeaders() {
 			return err
 		})
 		if cause != "released" {
-			e.stalls.failf("after SIGTERM, the lock of %s ended as %q, want it released", last.ID, cause)
+			ended := last.observations().ended.At
+			expiry := ended + protocol.ToMicros(electionTTL)
+			e.stalls.failf(stall.Before(ended, electionTTL).Until(expiry), "after SIGTERM, the lock of %s ended as %q, want it released", last.ID, cause)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/conformance/internal/httpproxy"
+	"github.com/semanode/sema/conformance/internal/stall"
 	"github.com/semanode/sema/conformance/protocol"
 	"github.com/semanode/sema/internal/network/proxy"
 )
@@ -108,7 +109,7 @@ func foreignRenewal(count int) func(*scene) {
 		})
 		s.requireSubstituted(substitution)
 		if count > 1 && substitution.Hits(httpproxy.Batch) == 0 {
-			stalls.failf("the client has sent no batch of renewals")
+			stalls.failf(stall.Before(protocol.Now(), renewalTTL), "the client has sent no batch of renewals")
 		}
 
 		s.substitute(always)

@@ -6,11 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/semanode/sema/conformance/internal/nodes"
 	"github.com/semanode/sema/conformance/internal/poll"
+	"github.com/semanode/sema/conformance/internal/stall"
+	"github.com/semanode/sema/conformance/protocol"
 	"github.com/semanode/sema/internal/network/proxy"
 )
 
@@ -60,6 +61,7 @@ func followerSlowThenPaused(s *scene) {
 	for _, step := range steps {
 		faults = append(faults, s.network().Inject(proxy.Fault{Responses: proxy.Delay, Latency: step.latency}))
 		s.sleep(step.duration)
+		stalls.requireQueue(first, second)
 	}
 	s.awaitHit(faults...)
 	s.must(s.cluster.Pause(s.ctx))
@@ -83,7 +85,7 @@ func followerPausedOnSlowNetwork(s *scene) {
 	// With a sign of life in transit, the client detects the fault as late as possible.
 	s.awaitHit(s.network().Inject(slow))
 	if moved() {
-		stalls.failf("%s has left its node before the fault", first.ID)
+		stalls.failf(stall.Before(protocol.Now(), waiterTTL), "%s has left its node before the fault", first.ID)
 	}
 	s.must(s.cluster.Pause(s.ctx))
 	s.cluster.BlockForwarding() // otherwise the waiter gains the time that the leader needs to notice
@@ -120,17 +122,15 @@ func (s *scene) watchForMove() (moved func() bool) {
 // gets the lock before the second.
 func (m *stallMeter) requireServedFirst(moved func() bool, blocker, first, second *acquisition) {
 	s := m.scene
-	want := []nodes.Waiter{{Owner: first.Owner}, {Owner: second.Owner}}
-	inOrder := func(l nodes.Lock) bool {
-		if !slices.Equal(l.Queue, want) {
-			first.exemptFromFIFO() // the meter judges this failure
-			m.failf("%s lost its queue position: the queue is %v, want %v", first.ID, l.Queue, want)
+	s.eventually(func(context.Context) error {
+		m.requireQueue(first, second)
+		if !moved() {
+			return fmt.Errorf("%s has not moved to a working node", first.ID)
 		}
-		return true
-	}
-	s.awaitLock(job, first.ID+" at a working node", func(l nodes.Lock) bool { return inOrder(l) && moved() })
+		return nil
+	})
 	s.sleep(time.Second) // the request is on its way to the leader
-	s.awaitLock(job, "the same queue", inOrder)
+	m.requireQueue(first, second)
 
 	blocker.release()
 	first.release()

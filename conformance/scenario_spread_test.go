@@ -25,9 +25,10 @@ func testSpread(t *testing.T, semanode string, drivers []driver.Config) {
 		t.Skipf("not applicable: no driver has the feature %q (see README.md)", protocol.FeatureSpread)
 	}
 
+	var f *fleet
 	err := s.try(func() {
 		s.startCluster(scenario{target: nodes.Leader}) // so every client uses the target
-		f := s.newFleet()
+		f = s.newFleet()
 		shards := shardList(13)
 		for _, config := range configs {
 			f.add(config, shards)
@@ -46,8 +47,9 @@ func testSpread(t *testing.T, semanode string, drivers []driver.Config) {
 		f.terminateAll()
 	})
 	if err != nil {
-		t.Error(err)
+		t.Fatal(err)
 	}
+	f.skipIfExcused()
 }
 
 // selectWorkers returns the drivers that can spread shards, in random order. A single driver is returned twice.

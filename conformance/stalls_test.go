@@ -3,33 +3,43 @@
 package conformance
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/semanode/sema/conformance/internal/nodes"
+	"github.com/semanode/sema/conformance/internal/stall"
 	"github.com/semanode/sema/conformance/protocol"
 )
 
-// maxStall is the longest stall that excuses no failure. The tightest scenario has about a second to spare, and the Go
-// client extends its connection timeout to four times the delay of its process.
-const maxStall = 250 * time.Millisecond
+// waiterTTL is how long the cluster keeps the queue position of a waiter that is not connected.
+const waiterTTL = 5 * time.Second
 
 // errNotJudged ends a scenario without a result. The history checks still apply.
 var errNotJudged = errors.New("not judged")
 
+// skipNotJudged skips a scenario whose failures stalls have excused. It prints to standard output, because the log of a
+// skipped test is hidden without -v.
+func skipNotJudged(t *testing.T, excuses ...error) {
+	for _, excuse := range excuses {
+		fmt.Printf("%s: %v\n", t.Name(), excuse)
+	}
+	t.SkipNow()
+}
+
 // stallMeter measures how much a busy machine delays the driver, the cluster and the suite's own proxies. The lease
 // contract allows a client to lose a lock or a queue position to such a delay.
 type stallMeter struct {
-	scene *scene
+	scene   *scene
+	inOrder protocol.Micros // when requireQueue last succeeded
 
-	mu      sync.Mutex
-	last    time.Time // when the latest measurement ended
-	longest time.Duration
+	mu  sync.Mutex
+	log *stall.Log
 }
-
-const stallInterval = 250 * time.Millisecond
 
 // measureStalls pings the driver and reads a lock through the leader until the scenario ends.
 func (s *scene) measureStalls() *stallMeter {
@@ -43,41 +53,49 @@ func (s *scene) measureStalls() *stallMeter {
 
 // measureStallsOf calls probe until the scenario ends.
 func (s *scene) measureStallsOf(probe func()) *stallMeter {
-	m := &stallMeter{scene: s, last: time.Now()}
+	now := protocol.Now()
+	m := &stallMeter{scene: s, log: stall.NewLog(now), inOrder: now}
 	s.tasks.Go(func() {
 		for {
-			s.sleep(stallInterval)
+			s.sleep(stall.Interval)
 			probe()
-			m.record()
+			m.mu.Lock()
+			m.log.Probed(protocol.Now())
+			m.mu.Unlock()
 		}
 	})
 	return m
 }
 
-// record ends a measurement, and returns the longest stall so far.
-func (m *stallMeter) record() time.Duration {
+// excuse returns an error that wraps [errNotJudged] if the machine stalled in the period that can have caused the
+// failure. Otherwise it fails the scenario.
+func (m *stallMeter) excuse(cause stall.Period, failure string) error {
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.longest = max(m.longest, time.Since(m.last)-stallInterval)
-	m.last = time.Now()
-	return m.longest
+	length := m.log.Longest(cause, protocol.Now())
+	m.mu.Unlock()
+	if length == 0 {
+		m.scene.failf("%s (the machine did not stall at that time)", failure)
+	}
+	return fmt.Errorf("%w, because the machine stalled for %v: %s", errNotJudged, length.Round(time.Millisecond), failure)
 }
 
-// failf fails the scenario, unless a stall explains the failure.
-func (m *stallMeter) failf(format string, args ...any) {
-	failure := fmt.Sprintf(format, args...)
-	stall := m.record().Round(time.Millisecond)
-	if stall > maxStall {
-		m.scene.failf("%w, because the machine stalled for %v: %s", errNotJudged, stall, failure)
-	}
-	m.scene.failf("%s (the longest stall of the machine was %v)", failure, stall)
+// failf ends the scenario. It counts as failed, unless the machine stalled in the period that can have caused the failure.
+func (m *stallMeter) failf(cause stall.Period, format string, args ...any) {
+	m.scene.must(m.excuse(cause, fmt.Sprintf(format, args...)))
+}
+
+// failLost is failf for a holder that has reported a loss.
+func (m *stallMeter) failLost(a *acquisition) {
+	o := a.observations()
+	reported := cmp.Or(o.notified, o.finished)
+	m.failf(stall.Before(reported, a.TTL.Duration()), "%s lost its lock %s", a.ID, o.ended.Error)
 }
 
 // requireKept requires that none of the holders has reported a loss.
 func (m *stallMeter) requireKept(holders ...*acquisition) {
 	for _, a := range holders {
 		if closed(a.lost) || closed(a.ended) {
-			m.failf("%s lost its lock %s", a.ID, a.observations().ended.Error)
+			m.failLost(a)
 		}
 	}
 }
@@ -100,9 +118,22 @@ func (m *stallMeter) releaseKept(holders ...*acquisition) {
 		a.leave()
 	}
 	for _, a := range holders {
-		if ended := a.awaitEnded().observations().ended; ended.Outcome == protocol.Lost {
-			m.failf("%s lost its lock %s", a.ID, ended.Error)
+		if a.awaitEnded().observations().ended.Outcome == protocol.Lost {
+			m.failLost(a)
 		}
 		a.awaitOutcome(protocol.Released)
 	}
+}
+
+// requireQueue requires that exactly these waiters are in the queue, in this order. Calls must not be concurrent.
+func (m *stallMeter) requireQueue(first, second *acquisition) {
+	want := []nodes.Waiter{{Owner: first.Owner}, {Owner: second.Owner}}
+	began := protocol.Now()
+	queue := m.scene.lockState(job).Queue
+	if !slices.Equal(queue, want) {
+		first.exemptFromFIFO() // the meter judges this failure
+		cause := stall.Before(m.inOrder, waiterTTL).Until(protocol.Now())
+		m.failf(cause, "%s lost its queue position: the queue is %v, want %v", first.ID, queue, want)
+	}
+	m.inOrder = began
 }

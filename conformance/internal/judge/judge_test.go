@@ -218,3 +218,14 @@ func TestSlowestRenewalBoundsACorrectClientBehindAnyBalancer(t *testing.T) {
 		}
 	}
 }
+
+func TestDistantStallDoesNotExcuseLostPosition(t *testing.T) {
+	m := measure(stall(span(10, 15)))
+	waited := span(5, 50)
+	if m.WithStallsIn(span(12, 20)).MustKeepPosition(waited) {
+		t.Error("a stall just before the loss does not excuse it")
+	}
+	if !m.WithStallsIn(span(30, 40)).MustKeepPosition(waited) {
+		t.Error("a stall long before the loss excuses it")
+	}
+}

@@ -109,6 +109,12 @@ func (m Measurements) balancedToOthers(nodes []int, s Span) (count int) {
 	return count
 }
 
+// WithStallsIn returns the measurements without the stalls that lie outside a span.
+func (m Measurements) WithStallsIn(s Span) Measurements {
+	m.Stalls = slices.DeleteFunc(slices.Clone(m.Stalls), func(stall Span) bool { return !stall.overlaps(s) })
+	return m
+}
+
 // stalled returns the total length of the stalls that overlap a span.
 func (m Measurements) stalled(s Span) (total time.Duration) {
 	for _, stall := range m.Stalls {
