@@ -1,5 +1,6 @@
 // Development tools. They are a separate module so that programs that embed Sema do not
-// inherit their dependencies. Run one with: go tool -modfile=tools/go.mod NAME
+// inherit their dependencies. Run one with: go run -modfile=tools/go.mod PACKAGE
+// Scripts avoid "go tool", which ignores -trimpath in $GOFLAGS and so compiles the standard library again.
 module github.com/semanode/sema/tools
 
 // Newer versions of buf need Go 1.26.7.
