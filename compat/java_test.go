@@ -2,6 +2,7 @@ package compat_test
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -23,13 +24,37 @@ func TestJavaProgram(t *testing.T) {
 	})
 }
 
-// TestJavaUnreleasedAPI runs a program with this version's new API against older nodes.
-func TestJavaUnreleasedAPI(t *testing.T) {
+// TestJavaProgramsOfOmittedReleases runs the programs of the releases that "compat/check --quick" does not build, with
+// the current library and node. A release's program uses only the API that it added, so no later one covers that.
+func TestJavaProgramsOfOmittedReleases(t *testing.T) {
 	t.Parallel()
-	forMultiReleases(t, func(t *testing.T, r release) {
-		addr := startOpenNode(t, r)
-		command(t, "java", "-XX:TieredStopAtLevel=1", "-cp", javaClassPath(t, current, current), "java/current/Program.java", addr)
+	programs, err := filepath.Glob("java/*/Program.java")
+	testutil.Must(t, err)
+	for _, program := range programs {
+		version := filepath.Base(filepath.Dir(program))
+		if isBuilt(version) {
+			continue
+		}
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			runJavaSource(t, program, startOpenNode(t, current), currentProgram(t))
+		})
+	}
+}
+
+// TestJavaSpreadOnOlderNodes checks that spread and detach also work with the nodes that were released before them.
+func TestJavaSpreadOnOlderNodes(t *testing.T) {
+	t.Parallel()
+	forReleases(t, func(r release) bool { return r.multi && !r.spread }, func(t *testing.T, r release) {
+		runJavaSource(t, "java/36b6f510/Program.java", startOpenNode(t, r))
 	})
+}
+
+// runJavaSource compiles and runs a program with the current library.
+func runJavaSource(t *testing.T, program string, args ...string) {
+	t.Helper()
+	launch := []string{"-XX:TieredStopAtLevel=1", "-cp", javaClassPath(t, current, current), program}
+	command(t, "java", append(launch, args...)...)
 }
 
 // javaClassPath returns a class path with the programs of one version, and the library and dependencies of another.

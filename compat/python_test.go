@@ -53,14 +53,6 @@ func TestPythonProgram(t *testing.T) {
 	})
 }
 
-// TestPythonUnreleasedAPI runs a program with this version's new API against older nodes.
-func TestPythonUnreleasedAPI(t *testing.T) {
-	t.Parallel()
-	forMultiReleases(t, func(t *testing.T, r release) {
-		command(t, python, pythonArgs("current.py", currentPythonPath, startOpenNode(t, r))...)
-	})
-}
-
 // TestPythonMultiLocks is like TestPythonProgram for the API that was released together with multi-locks, or later.
 func TestPythonMultiLocks(t *testing.T) {
 	t.Parallel()
@@ -85,6 +77,9 @@ func TestPythonMultiLocks(t *testing.T) {
 				if p.client.resume {
 					command(t, python, pythonArgs("resume.py", p.client.pythonPath(t), addr)...)
 					command(t, python, pythonArgs("election.py", p.client.pythonPath(t), addr)...)
+				}
+				if p.client.spread {
+					command(t, python, pythonArgs("spread.py", p.client.pythonPath(t), addr)...)
 				}
 			})
 		}

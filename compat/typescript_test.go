@@ -30,14 +30,6 @@ func TestTypeScriptThroughFollower(t *testing.T) {
 	})
 }
 
-// TestTypeScriptUnreleasedAPI runs a program with this version's new API against older nodes.
-func TestTypeScriptUnreleasedAPI(t *testing.T) {
-	t.Parallel()
-	forMultiReleases(t, func(t *testing.T, r release) {
-		command(t, "node", prepared(t, current.commit, "typescript/compat/current/program.js"), startOpenNode(t, r))
-	})
-}
-
 // runTypeScript runs the programs that the client's package supports against addr. The first also starts a node of
 // the version testNode.
 func runTypeScript(t *testing.T, client release, addr string, testNode release) {
@@ -55,5 +47,8 @@ func runTypeScript(t *testing.T, client release, addr string, testNode release) 
 	}
 	if client.resume {
 		command(t, "node", prepared(t, client.commit, "typescript/compat/4e0889fc/program.js"), addr)
+	}
+	if client.spread {
+		command(t, "node", prepared(t, client.commit, "typescript/compat/36b6f510/program.js"), addr)
 	}
 }

@@ -11,7 +11,8 @@ import java.util.concurrent.TimeUnit;
 /**
  * Usage: Program ENDPOINT
  *
- * <p>Uses the API that no release has yet, which must also work with older nodes.
+ * <p>A program written for the library of 36b6f510, with the API that this release added. It must keep compiling and
+ * working with every later library and node, so do not adapt it to a change in either.
  */
 record Program(NamedLock cart, Sema job) {
     public static void main(String[] args) throws Exception {
@@ -48,10 +49,11 @@ record Program(NamedLock cart, Sema job) {
     /** Returns a worker that has a shard. */
     private ShardWorker startWorker() throws InterruptedException {
         CountDownLatch started = new CountDownLatch(1);
-        ShardWorker worker = job.lock("feeds").spread(List.of("eu", "us"), (shard, hold) -> {
+        NamedLock.ShardTask task = (shard, hold) -> {
             started.countDown();
             Thread.sleep(Long.MAX_VALUE);
-        });
+        };
+        ShardWorker worker = job.lock("feeds").spread(List.of("eu", "us"), task);
         if (!started.await(60, TimeUnit.SECONDS)) {
             throw new AssertionError("the worker got no shard");
         }
