@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/network/loopback"
@@ -83,6 +84,9 @@ func TestDetachedLockOutlivesClient(t *testing.T) {
 func ownerOf(t *testing.T, c *client.Client, name string) string {
 	t.Helper()
 	state, err := c.Get(t.Context(), name)
+	if errors.Is(err, sema.ErrNotFound) {
+		return ""
+	}
 	testutil.Must(t, err)
 	return state.Owner
 }
