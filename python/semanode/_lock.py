@@ -19,8 +19,9 @@ from semanode._arguments import Seconds
 from semanode._backend import Request
 from semanode._blocks import _caller, _offload, _pending, _statement
 from semanode._blocks._caller import Caller, Entry, Scope
+from semanode._blocks._cancel import CancelOnLoss
 from semanode._blocks._deadlock import Enclosing
-from semanode._blocks._loss import CancelOnLoss, LossEvent, call_on_loss
+from semanode._blocks._loss import LossEvent, call_on_loss
 from semanode._blocks._pending import PendingAcquire
 from semanode._blocks._statement import Statement
 from semanode._blocks._watchdog import Watchdog
@@ -237,6 +238,11 @@ class Lock:
         If the task is cancelled, `check` raises `asyncio.CancelledError` in the thread, and the task receives its
         cancellation when the function has returned. A function that has not started by then never runs. Raises
         `NotHeld` if the lock is not held, and `LockLost` if a lock is lost before the function has returned.
+
+        A cleanup is the exception. In a `finally` or `except` clause that handles a cancellation or `LockLost`, the
+        function runs as long as no other client can have the lock: after a close, a shard's move or a revocation, and
+        in the wind-down. It must not use `check` or `lost`, which still report the loss. If it does, or if the lease
+        has ended, the call logs a warning and raises `LockLost`.
 
         The function runs in the loop's default executor. After a cancellation, its error is only logged. Permits that
         another task took with `acquire()` are not among the locks that this call keeps.

@@ -8,7 +8,7 @@ from __future__ import annotations
 import logging
 import os
 from collections.abc import Awaitable, Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -126,11 +126,11 @@ class ShardWorker(Lifecycle):
             if campaign.is_leader():
                 working.append(campaign)
             else:
-                campaign._stop()
+                campaign._give_up()
         for campaign in working:
             lock = await self._template._client._session().backend.get(campaign._name, 0)
             if lock.waiting:
-                campaign._stop()
+                campaign._give_up()
 
     # The end.
 
@@ -218,6 +218,14 @@ class _Shard(_WorkerElection):
     def _is_permanent(self, error: Exception) -> bool:
         """The membership has proved the credentials, so they may be in the middle of a rotation."""
         return super()._is_permanent(error) and not isinstance(error, Unauthenticated)
+
+    def _give_up(self) -> None:
+        """Stop from the I/O thread. Asynchronous work is stopped in its loop, so it is cancelled before it sees `lost`."""
+        if self._task is None:
+            self._stop()
+            return
+        with suppress(RuntimeError):  # the loop is closed
+            self._task.get_loop().call_soon_threadsafe(self._stop)
 
     def _work(self, lock: Lock) -> object:
         with self._watching():

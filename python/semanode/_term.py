@@ -11,8 +11,8 @@ from contextlib import contextmanager
 from functools import partial
 
 from semanode._blocks import _caller
-from semanode._blocks._loss import CancelOnLoss
-from semanode._errors import InvalidRequest, LockLost
+from semanode._blocks._cancel import CancelOnLoss
+from semanode._errors import InvalidRequest, LockLost, StaleToken
 from semanode._lock import Lock, _abandon_if_closed
 from semanode._runtime import _log, _native
 from semanode._runtime._promise import DONE, Promise
@@ -122,4 +122,5 @@ class Term:
             return was_cancelled and isinstance(error, asyncio.CancelledError)
         if isinstance(error, BaseExceptionGroup):
             return all(self._is_expected(member) for member in error.exceptions)
-        return isinstance(error, _NOTIFICATIONS)
+        write_has_failed = isinstance(error, StaleToken)
+        return isinstance(error, _NOTIFICATIONS) and not write_has_failed

@@ -1,14 +1,12 @@
-"""The ways in which a holder learns of a lost lock: an event, a callback, or the cancellation of its task."""
+"""The ways in which a holder learns of a lost lock: an event and a callback. `_cancel` cancels its task."""
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Callable
-from contextlib import suppress
 from typing import Any
 
-from semanode._blocks import _offload
+from semanode._blocks import _cancel, _offload
 from semanode._errors import LockLost
 from semanode._leases._lease import Lease
 from semanode._runtime import _green, _log, _spare_thread
@@ -39,9 +37,13 @@ class LossEvent:
         return self.is_set()
 
     async def wait_async(self) -> bool:
-        """Wait until the lock is lost or released. Return whether it is lost."""
+        """Wait until the lock is lost or released. Return whether it is lost.
+
+        If the loss cancels the caller, as in an `async with` block, the cancellation is raised here.
+        """
         if not self.is_set():
-            await self._ended()
+            await _cancel.wait_for_end(self._ended())
+        await _cancel.deliver_cancellation(self._lease)
         return self.is_set()
 
     def _ended(self) -> Promise[Any]:
@@ -76,36 +78,3 @@ def call_on_loss(lease: Lease, callback: Callable[[LockLost], object]) -> None:
             spare.run(call)
 
     lease.ended.subscribe(start)
-
-
-class CancelOnLoss:
-    """Cancels the task of an `async with` block when its lock is lost, in the manner of `asyncio.timeout`."""
-
-    __slots__ = ("_armed", "_cancelled", "_earlier_cancellations", "_lease", "_task")
-
-    def __init__(self, lease: Lease, task: asyncio.Task[Any]) -> None:
-        self._lease = lease
-        self._task = task
-        self._earlier_cancellations = task.cancelling()
-        self._armed = True
-        self._cancelled = False
-        lease.ended.subscribe(self._notify)
-
-    def disarm(self) -> bool:
-        """End the block. Return True if the task was cancelled because of the loss, and for no other reason."""
-        cancelled = self._armed and self._cancelled
-        self._armed = False
-        self._lease.ended.unsubscribe(self._notify)
-        if not cancelled:
-            return False
-        remaining = self._task.uncancel()
-        return remaining <= self._earlier_cancellations
-
-    def _notify(self) -> None:
-        if self._lease.ended.result():
-            with suppress(RuntimeError):  # the loop is closed
-                self._task.get_loop().call_soon_threadsafe(self._cancel)
-
-    def _cancel(self) -> None:
-        if self._armed:
-            self._cancelled = self._task.cancel(f"the lock {self._lease.request.name!r} was lost")

@@ -11,7 +11,8 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager, nullco
 from typing import Any, Generic, TypeVar
 
 from semanode._blocks._caller import Caller, Entry, in_inherited_context
-from semanode._errors import LockLost, NotHeld
+from semanode._blocks._cancel import deliver_cancellation
+from semanode._errors import LockLost, NotHeld, StaleToken
 from semanode._leases._lease import Lease
 from semanode._runtime import _log, _native
 from semanode._runtime._promise import Promise
@@ -29,17 +30,23 @@ class WorkState:
     def __init__(self, leases: Sequence[Lease]) -> None:
         self.leases = leases
         self.cancelled = False
+        self.notified = False
+        """The thread has learned that it must stop, so its function may have returned early."""
         self.stopped: Promise[None] = Promise()
         """Resolves when the task is cancelled or a lock is lost."""
 
     @property
     def must_stop(self) -> bool:
-        return self.cancelled or any(lease.lost for lease in self.leases)
+        if self.cancelled or any(lease.lost for lease in self.leases):
+            self.notified = True
+        return self.notified
 
-    def check(self) -> None:
-        """Raise if the work must stop."""
+    def check(self, *, cleanup: bool = False) -> None:
+        """Raise if the work must stop. A cleanup may continue while its locks are still held, unless it was notified."""
         for lease in self.leases:
-            if lease.lost:
+            may_continue = cleanup and not self.notified and lease.still_held
+            if lease.lost and not may_continue:
+                self.notified = True
                 raise lease.loss()
         if self.cancelled:
             raise asyncio.CancelledError("the task that waits for this thread was cancelled")
@@ -54,6 +61,29 @@ def work_under(lease: Lease) -> WorkState | None:
     if work is None or lease not in work.leases or in_inherited_context():
         return None
     return work
+
+
+def _follows_notification(error: BaseException | None) -> bool:
+    """Report whether an error is a request to stop, or comes from a failed step in the cleanup after one."""
+    seen: set[int] = set()  # a program can link contexts in a cycle
+    while error is not None and id(error) not in seen:
+        seen.add(id(error))
+        if isinstance(error, TimeoutError):  # its context is the cancellation that the timeout has caused
+            return False
+        if isinstance(error, StaleToken):  # another client has the lock
+            return False
+        if isinstance(error, (asyncio.CancelledError, LockLost)):
+            return True
+        if isinstance(error, BaseExceptionGroup) and error.subgroup(LockLost):
+            return error.subgroup(StaleToken) is None
+        error = error.__context__
+    return False
+
+
+def _was_reported(lease: Lease) -> bool:
+    """Report whether the lease is lost, and the calling code has been interrupted by a cancellation or an error."""
+    was_cancelled = any(canceller.cancelled for canceller in lease.cancellers)
+    return lease.lost and (was_cancelled or sys.exception() is not None)
 
 
 def _anyio_shield() -> AbstractContextManager[object]:
@@ -76,9 +106,22 @@ class Work(Generic[T]):
         self._result: Promise[T] = Promise()
         self._claim = _native.allocate_lock()
         """Taken by the thread, or by a task that has raised instead of waiting for it."""
+        self._is_cleanup = _follows_notification(sys.exception())
+        """The caller is in a `finally` or `except` clause. A loop that has swallowed its cancellation is not."""
+        self._may_be_cleanup = self._is_cleanup or any(map(_was_reported, self._state.leases))
+        """Also true for a cleanup in a task of its own, as under `asyncio.shield`, where the exception is not visible."""
 
     async def run(self) -> T:
         """Run the function in the loop's default executor. A cancellation is raised only after it has returned."""
+        try:
+            return await self._run()
+        except LockLost as error:
+            self._warn_of_cleanup(error)
+            for lease in self._state.leases:
+                await deliver_cancellation(lease)
+            raise
+
+    async def _run(self) -> T:
         self._submit()
         cancellation: asyncio.CancelledError | None = None
         while not self._result.done:
@@ -90,12 +133,13 @@ class Work(Generic[T]):
                 self._state.cancelled = True
                 self._stop()
                 if self._claim.acquire(False):
+                    self._warn_if_cancelled_cleanup()
                     raise
         if cancellation:
             self._log_error()
             raise cancellation
         result = self._result.result()
-        self._state.check()  # the function may have returned early because of a loss
+        self._state.check(cleanup=self._is_cleanup)  # the function may have returned early because of a loss
         return result
 
     def _submit(self) -> None:
@@ -116,12 +160,24 @@ class Work(Generic[T]):
         elif error := job.exception():
             self._result.reject(error)
 
+    def _warn_of_cleanup(self, loss: LockLost) -> None:
+        """The caller expects `LockLost` or a cancellation, so nothing else would report that its cleanup is missing."""
+        if self._may_be_cleanup:
+            text = "lock.to_thread could not complete a cleanup, which needs asyncio.to_thread to run after a loss: %s"
+            _log.log(logging.WARNING, text, loss)
+
+    def _warn_if_cancelled_cleanup(self) -> None:
+        """Report a cleanup that a cancellation has skipped or interrupted after a loss."""
+        lost = [lease for lease in self._state.leases if lease.lost]
+        if lost and self._is_cleanup:
+            self._warn_of_cleanup(lost[0].loss())
+
     def _log_error(self) -> None:
         """Log an error that the cancellation replaces. A task that caught the error instead would continue."""
         try:
             self._result.result()
         except (LockLost, asyncio.CancelledError):
-            pass
+            self._warn_if_cancelled_cleanup()
         except Exception as error:
             _log.log(logging.ERROR, "cancelled work under %r failed", self._state.leases[-1].request.name, error=error)
 
@@ -136,7 +192,7 @@ class Work(Generic[T]):
             with ExitStack() as stack:
                 for entry in self._entries:
                     stack.enter_context(self._keep(entry))
-                self._state.check()
+                self._state.check(cleanup=self._is_cleanup)
                 result = self._function()
         except BaseException as error:
             self._result.reject(error)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import math
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from functools import partial
+from typing import Any, Protocol
 
 from semanode._backend import DirectTry, Request
 from semanode._errors import LockLost, LockRevoked, NotHeld, RenewalRejected, SemaError
@@ -20,6 +22,21 @@ from semanode._runtime._promise import DONE, Promise
 
 renewing: set[Lease] = set()
 """The leases that are being renewed. Only the I/O thread uses it."""
+
+
+class Canceller(Protocol):
+    """Cancels the task of an asynchronous block after a loss."""
+
+    task: asyncio.Task[Any]
+    cancelled: bool
+    """Whether `cancel` has cancelled the task."""
+
+    @property
+    def is_cancelling(self) -> bool:
+        """Whether the task has been cancelled in the block, for any reason."""
+
+    def cancel(self) -> None:
+        """Cancel the task, at most once. Only the thread of its event loop may call this."""
 
 
 class Lease:
@@ -73,6 +90,8 @@ class Lease:
         """The creator starts this job. It is done when the lock is held or the acquire has failed."""
         self.ended: Promise[bool] = Promise()
         """Resolves with True when the holder must stop its work, or with False when it releases the lock."""
+        self.cancellers: list[Canceller] = []
+        """One for each asynchronous block that is running under the lease."""
         self._loop = self.acquired.loop
         self._tried = tried
         self._releasing = _native.allocate_lock()
@@ -106,6 +125,14 @@ class Lease:
         """Whether the holder can no longer rely on having the lock. A cutoff alone does not cause that."""
         self._read_clock()
         return self._lapsed or self.acquired.inherited
+
+    @property
+    def still_held(self) -> bool:
+        """Whether no other client can have the lock yet. Unlike `lost`, it ignores the wind-down and requests to stop."""
+        assert self.grant
+        if self.gone or self.inherited or self._released:
+            return False
+        return _clock.now() < self.grant.since + self._duration + self.request.wind_down
 
     @property
     def gone(self) -> bool:
