@@ -3,6 +3,8 @@ package client
 import (
 	"context"
 	"errors"
+	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -67,10 +69,29 @@ func (r *shardRunner) callWork(lock *Lock) {
 
 	ctx := lock.Context()
 	err := r.worker.work(ctx, r.shard, lock)
-	reportsCancellation := ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx)))
-	if err != nil && !reportsCancellation {
+	if err != nil && !isOnlyCancellation(ctx, err) {
 		r.worker.log.Warn("the work has failed", "name", r.name, "token", lock.Token(), "error", err)
 	}
+}
+
+// joinType is the type of the errors that [errors.Join] returns.
+var joinType = reflect.TypeOf(errors.Join(errors.ErrUnsupported))
+
+// isOnlyCancellation reports whether err only repeats that ctx has ended. The parts of a joined error are separate failures,
+// and one may be that of a cleanup. An error with several %w verbs describes one failure.
+func isOnlyCancellation(ctx context.Context, err error) bool {
+	if ctx.Err() == nil {
+		return false
+	}
+	cause := context.Cause(ctx)
+	for wrapped := err; wrapped != nil; wrapped = errors.Unwrap(wrapped) {
+		if reflect.TypeOf(wrapped) != joinType || errors.Is(cause, wrapped) {
+			continue
+		}
+		parts := wrapped.(interface{ Unwrap() []error }).Unwrap()
+		return !slices.ContainsFunc(parts, func(part error) bool { return !isOnlyCancellation(ctx, part) })
+	}
+	return errors.Is(err, ctx.Err()) || errors.Is(err, cause)
 }
 
 // warnUntil logs a loss, and a warning for each TTL that passes between the cancellation of the work and its return.

@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -274,6 +275,43 @@ func TestSpreadRepeatsFailedWorkEverySecond(t *testing.T) {
 				f.requireWarnings("the work has failed", c.warningRate*c.calls)
 			})
 		})
+	}
+}
+
+func TestSpreadLogsFailedCleanupButNotCancellation(t *testing.T) {
+	errSave := errors.New("cannot save the checkpoint")
+	for description, c := range map[string]struct {
+		result   func(ctx context.Context) error
+		warnings int
+	}{
+		"the context's error": {result: context.Context.Err},
+		"the cause":           {result: context.Cause},
+		"a wrapped cause": {result: func(ctx context.Context) error {
+			return fmt.Errorf("%w: %w", sema.ErrOutcomeUnknown, context.Cause(ctx))
+		}},
+		"joined cancellations":  {result: func(ctx context.Context) error { return errors.Join(ctx.Err(), context.Cause(ctx), nil) }},
+		"a failure":             {result: func(context.Context) error { return errSave }, warnings: 1},
+		"a joined failure":      {result: func(ctx context.Context) error { return errors.Join(ctx.Err(), errSave) }, warnings: 1},
+		"a wrapped joined one":  {result: func(ctx context.Context) error { return fmt.Errorf("eu: %w", errors.Join(errSave, ctx.Err())) }, warnings: 1},
+		"a nested joined error": {result: func(ctx context.Context) error { return errors.Join(ctx.Err(), errors.Join(ctx.Err(), errSave)) }, warnings: 1},
+	} {
+		for end, stop := range map[string]func(*fleet, *testWorker){
+			"stop": func(_ *fleet, w *testWorker) { w.stop() },
+			"loss": func(f *fleet, _ *testWorker) { f.node.Lose("feeds/shards/0") },
+		} {
+			t.Run(description+" after a "+end, func(t *testing.T) {
+				withFleet(t, func(f *fleet) {
+					w := f.add(numbered(1), client.LockOptions{}, func(ctx context.Context, _ string, _ *client.Lock) error {
+						<-ctx.Done()
+						return c.result(ctx)
+					})
+					f.pass(settleTime)
+					stop(f, w)
+					f.pass(sema.DefaultTimeout)
+					f.requireWarnings("the work has failed", c.warnings)
+				})
+			})
+		}
 	}
 }
 
