@@ -27,6 +27,11 @@ type scenario struct {
 type features = []protocol.Feature
 
 var (
+	leaderCleanup = features{protocol.FeatureCleanup, protocol.FeatureCampaign}
+	workerCleanup = features{protocol.FeatureCleanup, protocol.FeatureSpread}
+)
+
+var (
 	balanced = nodes.Config{Balancers: 1}
 	proxied  = nodes.Config{HTTPProxies: true}
 	guarded  = nodes.Config{AccessTokens: []string{tokenRejectedByOne, tokenRejectedByAll}}
@@ -82,6 +87,15 @@ var scenarios = []scenario{
 	{name: "DeadPooledConnections", run: deadPooledConnections},
 	{name: "NoListener", run: noListener},
 	{name: "MissingTLSSettings", run: missingTLSSettings},
+
+	{name: "CleanupAfterMove", run: cleanupAfterMove(protocol.BlockGraceful), requires: workerCleanup},
+	{name: "CleanupOfLostShard", run: cleanupAfterLoss(protocol.OpSpread), requires: workerCleanup},
+	{name: "CleanupOfLostTerm", run: cleanupAfterLoss(protocol.OpCampaign), requires: leaderCleanup},
+	{name: "CleanupOfWorker", run: cleanupAfterClose(protocol.OpSpread, protocol.BlockGraceful), requires: workerCleanup},
+	{name: "CleanupOfLeader", run: cleanupAfterClose(protocol.OpCampaign, protocol.BlockGraceful), requires: leaderCleanup},
+	{name: "CleanupOfBlock", run: cleanupAfterClose(protocol.OpAcquire, protocol.BlockGraceful), requires: features{protocol.FeatureCleanup}},
+	{name: "CleanupFailsAfterMove", run: cleanupAfterMove(protocol.BlockFailing), requires: workerCleanup},
+	{name: "CleanupOfLeaderFails", run: cleanupAfterClose(protocol.OpCampaign, protocol.BlockFailing), requires: leaderCleanup},
 
 	{name: "ResultDuringPartition", run: resultDuringPartition},
 	{name: "SlewedClock", run: slewedClock, requires: features{protocol.FeatureSlew}},

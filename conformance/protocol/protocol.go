@@ -25,7 +25,7 @@ const (
 	OpAcquire  Op = "acquire"  // acquire a lock and enter its block
 	OpCampaign Op = "campaign" // join an election until SIGTERM; requires FeatureCampaign
 	OpSpread   Op = "spread"   // work on a share of the shards until SIGTERM; requires FeatureSpread
-	OpRelease  Op = "release"  // leave the block, or make a term fail
+	OpRelease  Op = "release"  // leave the block, make a term fail, or end a cleanup
 	OpCancel   Op = "cancel"   // interrupt the acquire, or leave the block; requires FeatureCancel
 	OpSlew     Op = "slew"     // change the rate of the client's clock; requires FeatureSlew
 	OpWatch    Op = "watch"    // watch all locks, and close the watch during a read; requires FeatureWatch
@@ -68,7 +68,7 @@ type Command struct {
 	Resume uint64 `json:"resume,omitempty,string"` // acquire: the token of a lock to resume instead; requires FeatureResume
 	Token  uint64 `json:"token,omitempty,string"`  // touch-token, release-token
 
-	Block Block `json:"block,omitempty"` // acquire, campaign
+	Block Block `json:"block,omitempty"` // acquire, campaign, spread
 
 	WindDown   Micros `json:"windDown,omitempty"`   // acquire: zero is the client's default; requires FeatureWindDown
 	CheckEvery Micros `json:"checkEvery,omitempty"` // acquire: see [Command.Interval]
@@ -90,7 +90,15 @@ const (
 	BlockReentering Block = "reentering" // first waits for its own lock, until the client reports the deadlock
 	BlockDetaching  Block = "detaching"  // detaches the lock at once; requires FeatureResume or FeatureHandover
 	BlockIgnoring   Block = "ignoring"   // only for a campaign: a term ignores its notification, and continues until OpRelease
+	BlockFailing    Block = "failing"    // like BlockGraceful in a campaign or a spread, but ends with CleanupFailure
 )
+
+// CleansUp reports whether the work of a campaign or a spread has a cleanup that lasts until [OpRelease]. That requires
+// [FeatureCleanup].
+func (b Block) CleansUp() bool { return b == BlockGraceful || b == BlockFailing }
+
+// CleanupFailure is the message of the error that ends a [BlockFailing].
+const CleanupFailure = "the suite made this cleanup fail"
 
 // Part is one name of a multi-lock.
 type Part struct {
@@ -109,7 +117,7 @@ const (
 	EventReady    EventType = "ready"    // the driver's first message
 	EventAcquired EventType = "acquired" // the block was entered
 	EventLost     EventType = "lost"     // the client notified the block that the lock is lost
-	EventStopping EventType = "stopping" // a BlockGraceful was notified of the shutdown
+	EventStopping EventType = "stopping" // a BlockGraceful or BlockFailing was notified that it must stop
 	EventEnded    EventType = "ended"    // the last event of every acquisition
 	EventWatched  EventType = "watched"  // the response to OpWatch
 	EventPong     EventType = "pong"     // the response to OpPing
@@ -127,7 +135,7 @@ type Event struct {
 	At    Micros `json:"at,omitempty"`           // acquired, ended: read inside the block, at its start or its end
 
 	Name string `json:"name,omitempty"` // acquired: the lock's name according to the client; required only for a pool
-	// In both events of an OpSpread, Name is the shard and Token is set.
+	// In all events of an OpSpread, Name is the shard and Token is set.
 
 	Outcome   Outcome `json:"outcome,omitempty"`   // ended
 	Reason    Reason  `json:"reason,omitempty"`    // ended: set if the outcome is Lost because of a cutoff
@@ -147,7 +155,7 @@ const (
 	Busy        Outcome = "busy"        // the lock was not acquired in time
 	Unavailable Outcome = "unavailable" // the cluster did not respond in time
 	Canceled    Outcome = "canceled"    // OpCancel interrupted the acquire or the block
-	Aborted     Outcome = "aborted"     // OpCancel killed a block that had started, before it reported EventAcquired
+	Aborted     Outcome = "aborted"     // OpCancel killed a block before its EventAcquired, or a cleanup was cut short
 	Failed      Outcome = "failed"      // any other error
 )
 
@@ -186,6 +194,7 @@ const (
 	FeaturePromptLoss  Feature = "prompt-loss"  // after a loss, a block's result does not wait for a slow release
 	FeatureCampaign    Feature = "campaign"     // the campaign command
 	FeatureSpread      Feature = "spread"       // the spread command
+	FeatureCleanup     Feature = "cleanup"      // a cleanup may outlast the TTL; see Block.CleansUp
 	FeatureResume      Feature = "resume"       // a lock can be detached, and resumed by its token
 	FeatureHandover    Feature = "handover"     // a lock can be detached, and renewed and released by its token
 )

@@ -30,14 +30,14 @@ type Watcher interface {
 
 // Candidate is a [Client] with [FeatureCampaign].
 type Candidate interface {
-	// Campaign performs an OpCampaign, and returns why it ended. The driver then exits.
-	Campaign(a *Acquisition) error
+	// Campaign performs an OpCampaign until SIGTERM or until ctx is done, and returns why it ended. The driver then exits.
+	Campaign(ctx context.Context, a *Acquisition) error
 }
 
 // Worker is a [Client] with [FeatureSpread].
 type Worker interface {
-	// Spread performs an OpSpread, and returns why it ended. The driver then exits.
-	Spread(cmd Command, emit func(Event)) error
+	// Spread is like [Candidate.Campaign] for an OpSpread.
+	Spread(ctx context.Context, a *Acquisition) error
 }
 
 // Resumer is a [Client] with [FeatureResume].
@@ -57,15 +57,22 @@ type TokenUser interface {
 // ReadTime is how long an OpWatch lets its last read wait before it closes the watch.
 const ReadTime = 100 * time.Millisecond
 
-// Acquisition is an OpAcquire or an OpCampaign in progress.
+// Acquisition is an OpAcquire, an OpCampaign or an OpSpread in progress.
 type Acquisition struct {
 	Command
-	// Leave is closed when the block must end. In a campaign, it instead has a value for each term that must fail.
+	// Leave is closed when the block or the cleanup must end. In a campaign without a cleanup, it instead has a value
+	// for each term that must fail.
 	Leave <-chan struct{}
 	// Member is the name that was acquired. A client with [FeaturePool] sets it before it calls Acquired.
 	Member string
 
 	emit func(Event)
+}
+
+// Emit sends an event with the ID of the command.
+func (a *Acquisition) Emit(event Event) {
+	event.ID = a.ID
+	a.emit(event)
 }
 
 // Acquired reports that the block was running at the given time.
@@ -138,10 +145,9 @@ func (l *loop) execute(in io.Reader) error {
 		case OpAcquire:
 			l.running[cmd.ID] = l.start(cmd)
 		case OpCampaign:
-			l.running[cmd.ID] = l.campaign(cmd)
+			l.running[cmd.ID] = l.campaign(cmd, l.clients[cmd.Client].(Candidate).Campaign)
 		case OpSpread:
-			worker := l.clients[cmd.Client].(Worker)
-			go func() { l.result <- worker.Spread(cmd, l.emit) }()
+			l.running[cmd.ID] = l.campaign(cmd, l.clients[cmd.Client].(Worker).Spread)
 		case OpRelease:
 			l.running[cmd.ID].leave()
 		case OpCancel:
@@ -161,7 +167,7 @@ func (l *loop) execute(in io.Reader) error {
 		case OpPing:
 			l.emit(Event{Type: EventPong})
 		case OpShutdown:
-			go func() { l.result <- l.shutdown() }() // only releases follow, so the maps no longer change
+			go func() { l.result <- l.shutdown() }() // only releases and pings follow, so the maps no longer change
 		default:
 			return fmt.Errorf("unsupported command %q", cmd.Op)
 		}
@@ -189,17 +195,21 @@ func (l *loop) shutdown() (err error) {
 // controls end a running acquisition. Both functions may be called repeatedly.
 type controls struct{ cancel, leave func() }
 
-func (l *loop) campaign(cmd Command) controls {
-	candidate := l.clients[cmd.Client].(Candidate)
-	failures := make(chan struct{}, 1)
-	go func() { l.result <- candidate.Campaign(&Acquisition{Command: cmd, Leave: failures, emit: l.emit}) }()
+// campaign starts an OpCampaign or an OpSpread.
+func (l *loop) campaign(cmd Command, run func(context.Context, *Acquisition) error) controls {
+	ctx, cancel := context.WithCancel(context.Background())
+	leave := make(chan struct{}, 1)
+	l.runs.Go(func() { l.result <- run(ctx, &Acquisition{Command: cmd, Leave: leave, emit: l.emit}) })
+	if cmd.Block.CleansUp() {
+		return controls{cancel: cancel, leave: sync.OnceFunc(func() { close(leave) })}
+	}
 	fail := func() {
 		select {
-		case failures <- struct{}{}:
+		case leave <- struct{}{}:
 		default: // a failure is already pending
 		}
 	}
-	return controls{leave: fail}
+	return controls{cancel: cancel, leave: fail}
 }
 
 func (l *loop) start(cmd Command) controls {

@@ -15,8 +15,8 @@ import (
 )
 
 // Campaign implements [protocol.Candidate] with the loop of the manual's recipe.
-func (c goClient) Campaign(a *protocol.Acquisition) error {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+func (c goClient) Campaign(ctx context.Context, a *protocol.Acquisition) error {
+	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
 	defer stop()
 	opts := client.LockOptions{Owner: a.Owner, Timeout: a.TTL.Duration(), WindDown: a.WindDown.Duration()}
 	election, err := c.client.CampaignOnDemand(ctx, a.Name, opts)
@@ -36,6 +36,13 @@ func (c goClient) Campaign(a *protocol.Acquisition) error {
 }
 
 func lead(term context.Context, token uint64, a *protocol.Acquisition) {
+	if a.Block.CleansUp() {
+		// The client does not call the leader's work, so the program logs its errors.
+		if err := workAndCleanUp(term, "", token, a); errors.Is(err, errCleanup) {
+			log.Print(err)
+		}
+		return
+	}
 	a.Acquired(token, protocol.Now())
 	if a.Block == protocol.BlockIgnoring {
 		term = context.WithoutCancel(term)

@@ -28,7 +28,7 @@ func main() {
 		Features: []protocol.Feature{
 			protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti,
 			protocol.FeatureBurst, protocol.FeatureWatch, protocol.FeatureBlocks, protocol.FeaturePing, protocol.FeaturePatientTry,
-			protocol.FeatureTLS, protocol.FeatureAccessToken,
+			protocol.FeatureTLS, protocol.FeatureAccessToken, protocol.FeatureCleanup,
 		},
 		OpenCommand: func(open protocol.Command) (protocol.Client, error) {
 			c, err := newClient(open)

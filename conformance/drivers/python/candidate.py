@@ -4,10 +4,12 @@ import asyncio
 import signal
 import threading
 import time
+from collections.abc import Callable
 from typing import Any
 
 import semanode
 
+from cleanup import Cleanup
 from protocol import Acquisition, Command, seconds
 
 
@@ -20,24 +22,31 @@ class Candidate:
         self._options: dict[str, Any] = {
             "owner": command["owner"],
             "ttl": seconds(command["ttl"]),
-            "wind_down": seconds(command["windDown"]),
+            "wind_down": seconds(command.get("windDown", 0)),
         }
-        self._cleanup_time = seconds(command["windDown"]) / 2
+        self._cleanup_time = seconds(command.get("windDown", 0)) / 2
         self._must_fail = threading.Event()
+        self._cleanup = Cleanup(command)
 
-    def fail(self) -> None:
-        """Make the current or the next term raise an exception."""
+    def release(self) -> None:
+        """End the cleanup, or make the current or the next term without one raise an exception."""
+        self._cleanup.release()
         self._must_fail.set()
 
     def run(self) -> None:
-        with self._client.campaign(self._command["name"], self._lead, **self._options) as election:
+        lead = self._cleanup.lead if self._cleanup.is_selected else self._lead
+        with self._campaign(lead) as election:
             signal.signal(signal.SIGTERM, lambda *_: election.close())
             election.wait()
 
     async def run_async(self) -> None:
-        async with self._client.campaign(self._command["name"], self._lead_async, **self._options) as election:
+        lead = self._cleanup.lead_async if self._cleanup.is_selected else self._lead_async
+        async with self._campaign(lead) as election:
             asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, election.close)
             await election.wait_async()
+
+    def _campaign(self, lead: Callable[[semanode.Lock], object]) -> "semanode.Election":
+        return self._client.campaign(self._command["name"], lead, **self._options)
 
     def _lead(self, lock: semanode.Lock) -> None:
         term = Acquisition(self._command, lock)

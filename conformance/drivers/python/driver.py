@@ -5,6 +5,7 @@ import copy
 import importlib.util
 import inspect
 import os
+import signal
 import threading
 from typing import Any
 
@@ -19,7 +20,7 @@ from shard_worker import ShardWorker
 def _shared_features() -> tuple[str, ...]:
     """Return the features of both drivers. An older package lacks some of them."""
     features = ["in-process", "slew", "copy", "share", "burst", "prompt-loss", "blocks", "watch", "ping"]
-    features += ["tls", "access-token"]
+    features += ["tls", "access-token", "cleanup"]
     if importlib.util.find_spec("semanode._transport") or importlib.util.find_spec("semanode._batch"):
         features.append("batch")
     lock_parameters = inspect.signature(semanode.Client.lock).parameters
@@ -116,8 +117,10 @@ class Driver(abc.ABC):
         """Execute the remaining commands while a campaign occupies the main thread."""
         for command in commands():
             match command["op"]:
-                case "release" if isinstance(candidate, Candidate):
-                    candidate.fail()
+                case "release":
+                    candidate.release()
+                case "shutdown":
+                    os.kill(os.getpid(), signal.SIGTERM)
                 case "ping":
                     self.ping()
                 case op:

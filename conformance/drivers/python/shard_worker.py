@@ -8,6 +8,7 @@ from collections.abc import Callable
 import semanode
 
 import clock
+from cleanup import Cleanup
 from protocol import Command, emit, seconds
 
 CHECK_INTERVAL = 0.05
@@ -20,14 +21,20 @@ class ShardWorker:
         self._command = command
         self._client = client
         self._wind_down = seconds(command.get("windDown", 0))
+        self._cleanup = Cleanup(command)
+
+    def release(self) -> None:
+        self._cleanup.release()
 
     def run(self) -> None:
-        with self._spread(self._work) as worker:
+        work = self._cleanup.work if self._cleanup.is_selected else self._work
+        with self._spread(work) as worker:
             signal.signal(signal.SIGTERM, lambda *_: worker.close())
             worker.wait()
 
     async def run_async(self) -> None:
-        async with self._spread(self._work_async) as worker:
+        work = self._cleanup.work_async if self._cleanup.is_selected else self._work_async
+        async with self._spread(work) as worker:
             asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, worker.close)
             await worker.wait_async()
 

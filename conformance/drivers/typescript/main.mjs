@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
+import { Cleanup } from "./cleanup.mjs";
 import clock from "./clock.cjs";
 import { spread } from "./spread.mjs";
 
@@ -27,7 +28,7 @@ const semanode = await import(packageURL.href);
  * @property {number} [windDown]
  * @property {number} [checkEvery]
  * @property {{ name: string, permits?: number }[]} [also]
- * @property {"signal" | "background" | "graceful" | "reentering" | "detaching" | "ignoring"} [block]
+ * @property {"signal" | "background" | "graceful" | "reentering" | "detaching" | "ignoring" | "failing"} [block]
  */
 
 const FEATURES = [
@@ -46,6 +47,7 @@ const FEATURES = [
   "wind-down",
   "tls",
   "access-token",
+  "cleanup",
 ];
 if ("campaign" in semanode.Client.prototype) FEATURES.push("campaign"); // an older package lacks it
 if ("spread" in semanode.Client.prototype) FEATURES.push("spread");
@@ -287,11 +289,14 @@ class Candidate {
   /**
    * @param {Client} client
    * @param {Acquire} command
+   * @param {Cleanup} [cleanup] replaces the leader's function
    */
-  async run(client, { id, name, owner, ttl, windDown, block }) {
+  async run(client, { id, name, owner, ttl, windDown, block }, cleanup) {
     this.#ignoresSignal = block === "ignoring";
     const options = { owner, ttl: milliseconds(ttl), windDown: milliseconds(windDown) ?? 0 };
-    const election = client.campaign(name, options, (lock) => this.#lead(id, lock, options.windDown / 2));
+    const election = client.campaign(name, options, (lock) =>
+      cleanup ? cleanup.work("", lock) : this.#lead(id, lock, options.windDown / 2),
+    );
     process.once("SIGTERM", () => election.close());
     await election.done;
     process.exit(0); // the open standard input would keep the process alive
@@ -332,6 +337,8 @@ const clients = {};
 const acquisitions = {};
 /** @type {Record<string, Candidate>} */
 const candidates = {};
+/** @type {Cleanup | undefined} */
+let cleanup;
 
 /**
  * @param {string} id
@@ -369,14 +376,16 @@ for await (const line of createInterface({ input: process.stdin })) {
       void acquisitions[command.id].run(clients[command.client].client, command);
       break;
     case "campaign":
+      cleanup = Cleanup.of(command, emit);
       candidates[command.id] = new Candidate();
-      void candidates[command.id].run(clients[command.client].client, command);
+      void candidates[command.id].run(clients[command.client].client, command, cleanup);
       break;
     case "spread":
-      void spread(clients[command.client].client, command, emit);
+      cleanup = Cleanup.of(command, emit);
+      void spread(clients[command.client].client, command, emit, cleanup);
       break;
     case "release":
-      (candidates[command.id] ?? acquisitions[command.id]).release();
+      (cleanup ?? candidates[command.id] ?? acquisitions[command.id]).release();
       break;
     case "cancel":
       acquisitions[command.id].cancel();
@@ -398,7 +407,8 @@ for await (const line of createInterface({ input: process.stdin })) {
       emit("watched", {});
       break;
     case "shutdown":
-      void shutDown();
+      if (cleanup) process.kill(process.pid, "SIGTERM");
+      else void shutDown();
       break;
     default:
       throw new Error(`unsupported command ${command.op}`);

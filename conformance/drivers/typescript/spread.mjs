@@ -11,10 +11,12 @@ const CHECK_INTERVAL = 50;
  * @param {{ id: string, name: string, owner: string, ttl: number, windDown?: number, shards: string[] }} command
  *   Its durations are in microseconds.
  * @param {(event: string, fields: object) => void} emit
+ * @param {import("./cleanup.mjs").Cleanup} [cleanup] replaces the work
  */
-export async function spread(client, { id, name, owner, ttl, windDown = 0, shards }, emit) {
+export async function spread(client, { id, name, owner, ttl, windDown = 0, shards }, emit, cleanup) {
   const options = { owner, ttl: ttl / 1000, windDown: windDown / 1000 };
   const worker = client.spread(name, shards, options, async (shard, { token, signal }) => {
+    if (cleanup) return await cleanup.work(shard, { token, signal });
     const call = { id, name: shard, token: String(token) };
     emit("acquired", { ...call, at: clock.now() });
     const confirmed = await checkUntilAborted(signal);

@@ -103,9 +103,14 @@ final class ConformanceAcquisition {
         if (usesListener) {
             hold.onLost(loss -> emit(event(variant.equals("graceful") ? "stopping" : "lost")));
         }
+        boolean isCleaningUp = false;
         while (leave.getCount() > 0) {
             confirm(hold);
             boolean interrupted = pause();
+            if (interrupted && isCleaningUp) {
+                throw new InterruptedException("the cleanup was interrupted");
+            }
+            isCleaningUp |= interrupted && variant.equals("graceful");
             if (interrupted && !usesListener && !hold.isHeld()) {
                 emit(event("lost"));
             }

@@ -37,6 +37,7 @@ final class ConformanceDriver {
             "wind-down",
             "campaign",
             "spread",
+            "cleanup",
             "handover",
             "tls",
             "access-token");
@@ -46,6 +47,7 @@ final class ConformanceDriver {
     private final Map<String, NamedLock> sharedLocks = new HashMap<>();
     private final Map<String, ConformanceAcquisition> acquisitions = new HashMap<>();
     private final Map<String, ConformanceCandidate> candidates = new HashMap<>();
+    private final Map<String, ConformanceCleanup> cleanups = new HashMap<>();
 
     private ConformanceDriver() {}
 
@@ -104,12 +106,22 @@ final class ConformanceDriver {
         return Duration.ofNanos(number(command, field) * 1000);
     }
 
+    static List<String> shards(JsonObject command) {
+        return command.getAsJsonArray("shards").asList().stream()
+                .map(JsonElement::getAsString)
+                .toList();
+    }
+
     private static long number(JsonObject command, String field) {
         return command.has(field) ? command.get(field).getAsLong() : 0;
     }
 
     private void execute(JsonObject command) {
         String id = text(command, "id");
+        if (ConformanceCleanup.isSelected(command)) {
+            cleanups.put(id, ConformanceCleanup.start(newLock(command), command));
+            return;
+        }
         switch (text(command, "op")) {
             case "open" -> clients.put(text(command, "client"), open(command));
             case "acquire" -> acquisitions.put(id, ConformanceAcquisition.start(lock(command), command));
@@ -134,11 +146,8 @@ final class ConformanceDriver {
 
     private void spread(JsonObject command) {
         closeClientAtExit(command);
-        List<String> shards = command.getAsJsonArray("shards").asList().stream()
-                .map(JsonElement::getAsString)
-                .toList();
         NamedLock.ShardTask task = (shard, hold) -> new ConformanceCandidate(command, shard).lead(hold);
-        ShardWorker unused = newLock(command).spread(shards, task); // closed with its client
+        ShardWorker unused = newLock(command).spread(shards(command), task); // closed with its client
     }
 
     private void closeClientAtExit(JsonObject command) {
@@ -147,7 +156,9 @@ final class ConformanceDriver {
     }
 
     private void release(String id) {
-        if (candidates.containsKey(id)) {
+        if (cleanups.containsKey(id)) {
+            cleanups.get(id).release();
+        } else if (candidates.containsKey(id)) {
             candidates.get(id).fail();
         } else {
             acquisitions.get(id).release();
@@ -239,7 +250,9 @@ final class ConformanceDriver {
     private void shutDown() {
         List<Sema> open = List.copyOf(clients.values());
         List<ConformanceAcquisition> started = List.copyOf(acquisitions.values());
+        List<ConformanceCleanup> running = List.copyOf(cleanups.values());
         Thread closing = new Thread(() -> {
+            running.forEach(ConformanceCleanup::stop);
             open.forEach(Sema::close);
             started.forEach(ConformanceAcquisition::awaitReport);
             System.exit(0);
