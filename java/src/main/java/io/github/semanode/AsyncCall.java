@@ -17,6 +17,7 @@ final class AsyncCall<T extends @Nullable Object> implements Acquisition.Receive
     private final Threads threads;
     private final NamedLock.AsyncBlock<T> block;
     private final Executor executor;
+    private final ContextLoader callerLoader = ContextLoader.current();
     private final CompletableFuture<T> result = new CompletableFuture<>();
     /** Set by whichever comes first: the start of the block, or the undo of its grant. */
     private final AtomicBoolean claimed = new AtomicBoolean();
@@ -38,12 +39,17 @@ final class AsyncCall<T extends @Nullable Object> implements Acquisition.Receive
 
     @Override
     public void granted(Hold hold) {
-        threads.callBack(() -> submit(hold));
+        callBack(() -> submit(hold));
     }
 
     @Override
     public void failed(SemaException error) {
-        threads.callBack(() -> result.completeExceptionally(error));
+        callBack(() -> result.completeExceptionally(error));
+    }
+
+    /** Runs a step that calls the executor or the dependents of the result. */
+    private void callBack(Runnable step) {
+        threads.callBack(() -> callerLoader.run(step));
     }
 
     private void submit(Hold hold) {
@@ -53,7 +59,7 @@ final class AsyncCall<T extends @Nullable Object> implements Acquisition.Receive
             hold.cancelWork();
         });
         try {
-            executor.execute(() -> run(hold));
+            executor.execute(() -> callerLoader.runOnProgramThread(() -> run(hold)));
         } catch (RuntimeException | Error rejected) {
             failUnlessStarted(hold, rejected);
         }
@@ -73,25 +79,33 @@ final class AsyncCall<T extends @Nullable Object> implements Acquisition.Receive
     }
 
     private void release(Hold hold, @Nullable T value, @Nullable Throwable error) {
-        hold.release(loss -> threads.callBack(() -> {
+        hold.release(loss -> callBack(() -> {
             boolean logged = loss != null && hold.logIfDone(loss);
-            complete(value, error, logged ? null : loss);
+            complete(hold, value, error, logged ? null : loss);
         }));
     }
 
     /** Like try-with-resources, this reports the block's own exception first. */
     @SuppressWarnings("NullAway") // the value is null only if the stage's was
-    private void complete(@Nullable T value, @Nullable Throwable error, @Nullable LockLostException loss) {
+    private void complete(Hold hold, @Nullable T value, @Nullable Throwable error, @Nullable LockLostException loss) {
         if (error != null) {
             Throwable cause = unwrap(error);
             if (loss != null) {
                 cause.addSuppressed(loss);
             }
-            result.completeExceptionally(cause);
+            fail(hold, cause);
         } else if (loss != null) {
             result.completeExceptionally(loss);
         } else {
             result.complete(value);
+        }
+    }
+
+    /** Passes the block's exception to the result, or logs it if the program has completed the result already. */
+    private void fail(Hold hold, Throwable cause) {
+        boolean isReported = result.completeExceptionally(cause);
+        if (!isReported && !Notifications.isOnlyNotification(cause)) {
+            Log.warn("the block of lock " + Text.quote(hold.name()) + " has failed after its cancellation", cause);
         }
     }
 

@@ -14,7 +14,8 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>The campaign continues through outages, failures of the client's I/O thread and exceptions of its task, which are
  * logged. Its terms run on one thread, so they never overlap. It ends permanently when it or its client is closed, at an
- * {@link Error} on that thread, or at a failure that no retry can fix, such as a missing permission.
+ * {@link Error} on that thread other than a stack overflow in the task, or at a failure that no retry can fix, such
+ * as a missing permission.
  */
 public final class Election implements AutoCloseable {
     /** The least time between two requests, in case the task returns or the request fails at once. */
@@ -34,6 +35,8 @@ public final class Election implements AutoCloseable {
 
     /** The campaign has had a queue position or a term, so a rejection of its credentials may be temporary. */
     private boolean credentialsHaveWorked;
+    /** What the task has thrown in this term, unless that was its notification. Only the campaign's thread uses it. */
+    private @Nullable Throwable taskFailure;
     /** Written before the latch opens. */
     private @Nullable Throwable failure;
 
@@ -49,7 +52,7 @@ public final class Election implements AutoCloseable {
         this.role = role;
         this.onEnd = onEnd;
         this.credentialsHaveWorked = role == ElectionRole.SHARD; // they have for the membership
-        this.thread = sema.session().threads().newThread("sema-election", this::run);
+        this.thread = sema.session().threads().newThreadForCaller("sema-election", this::run);
     }
 
     static Election start(Sema sema, NamedLock lock, NamedLock.Block<Boolean, ?> task) {
@@ -195,7 +198,7 @@ public final class Election implements AutoCloseable {
         }
     }
 
-    private void lead(Hold hold) {
+    private void lead(Hold hold) throws InterruptedException {
         hold.managedBy(role.manager);
         if (!beginTerm(hold)) {
             hold.undo();
@@ -208,16 +211,37 @@ public final class Election implements AutoCloseable {
             if (!isClosed()) {
                 logEndOfTerm(hold, e);
             }
-        } catch (Exception e) {
-            Log.warn(describe(role.taskFailed), e);
         } finally {
+            logTaskFailure();
             endTerm();
         }
     }
 
-    private Boolean runTask(Hold hold) throws Exception {
+    /**
+     * Records a failure instead of throwing it, because the block would replace a failed cleanup with the loss. A stack
+     * overflow also counts as failed work: the data usually causes it, so it would end each successor too.
+     */
+    private Boolean runTask(Hold hold) {
         hold.logOnLoss(this::describeLoss); // a task that ignores its interrupt may never return
-        return task.call(hold);
+        try {
+            return task.call(hold);
+        } catch (Exception | StackOverflowError e) {
+            boolean wasNotified = hold.stopException() != null;
+            if (!wasNotified && e instanceof LockLostException loss) {
+                throw loss; // the database has rejected the token, or another lock is lost
+            }
+            boolean hasStoppedCleanly = wasNotified && Notifications.isOnlyNotification(e);
+            taskFailure = hasStoppedCleanly ? null : e;
+            return false;
+        }
+    }
+
+    /** Call it after the block, whose interrupt could close a log handler's file. */
+    private void logTaskFailure() {
+        if (taskFailure != null) {
+            Log.warn(describe(role.taskFailed), taskFailure);
+            taskFailure = null;
+        }
     }
 
     private void logEndOfTerm(Hold hold, LockLostException cause) {

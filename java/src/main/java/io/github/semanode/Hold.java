@@ -75,7 +75,11 @@ public final class Hold implements AutoCloseable {
 
     /** Reports whether {@link #check} would succeed. */
     public boolean isHeld() {
-        return lease.isHeld();
+        boolean isHeld = lease.isHeld();
+        if (!isHeld) {
+            lease.interruptCallerIfDue();
+        }
+        return isHeld;
     }
 
     /**
@@ -87,15 +91,27 @@ public final class Hold implements AutoCloseable {
      * @throws NotHeldException if the hold was closed or detached
      */
     public void check() {
-        lease.check();
+        try {
+            lease.check();
+        } catch (LockLostException e) {
+            lease.interruptCallerIfDue();
+            throw e;
+        }
     }
 
     /**
      * Calls the listener when {@link #check} begins to throw a LockLostException, or at once if it does already. The
      * listener runs on a thread of its own, and may block. It is not called if the hold is closed or detached first.
+     *
+     * <p>The listener has the context class loader of the thread that calls this method.
      */
     public void onLost(Consumer<? super LockLostException> listener) {
-        lease.onStop(Objects.requireNonNull(listener, "listener"));
+        Objects.requireNonNull(listener, "listener");
+        ContextLoader callerLoader = ContextLoader.current();
+        lease.onStop(loss -> {
+            lease.interruptIfDue();
+            callerLoader.run(() -> listener.accept(loss));
+        });
     }
 
     /**

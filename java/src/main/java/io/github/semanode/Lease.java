@@ -10,9 +10,13 @@ import org.jspecify.annotations.Nullable;
  * The time until which a holder may rely on its lock. The holder's threads and the loop share it.
  *
  * <p>Every method reads the clock, because the work can resume from a pause before any timer fires. It does so inside
- * the monitor, so once one thread has seen the lease end, no renewal revives it. No method waits.
+ * the monitor, so once one thread has seen the lease end, no renewal revives it. No method waits, except for the
+ * action of an interrupt.
  */
 final class Lease implements Watchdog.Dependent {
+    /** How to interrupt the thread that works under the lock, and whether a request to stop does so. */
+    private record Interrupt(Thread thread, Runnable action, boolean onRequest) {}
+
     /** Loads the enum in advance, which {@link #halt} could not do with a full heap. */
     private static final Loss CLIENT_FAILED = Loss.CLIENT_FAILED;
 
@@ -21,8 +25,8 @@ final class Lease implements Watchdog.Dependent {
     private final Executor callbacks;
     private final List<Consumer<Loss>> stopListeners = new ArrayList<>(0);
     private final List<Consumer<Loss>> lossListeners = new ArrayList<>(0);
-    /** Interrupts the thread that works under the lock, if there is one. */
-    private volatile @Nullable Runnable interrupt;
+
+    private volatile @Nullable Interrupt interrupt;
 
     private long deadline;
     /** The end of the maximum hold time. */
@@ -106,9 +110,12 @@ final class Lease implements Watchdog.Dependent {
         listenForStop(reason -> listener.accept(exception(reason)));
     }
 
-    /** Like {@link #onStop}, but also works with a full heap. The action must be idempotent, and must not allocate. */
+    /**
+     * Like {@link #onStop}, but also works with a full heap. The action interrupts the thread that calls this method.
+     * It must be idempotent, and must not allocate.
+     */
     void interruptOnStop(Runnable action) {
-        interrupt = action;
+        interrupt = new Interrupt(Thread.currentThread(), action, /* onRequest= */ true);
         listenForStop(reason -> action.run());
     }
 
@@ -119,8 +126,27 @@ final class Lease implements Watchdog.Dependent {
 
     /** Like {@link #interruptOnStop}, but ignores a request to stop. */
     void interruptOnLoss(Runnable action) {
-        interrupt = action;
+        interrupt = new Interrupt(Thread.currentThread(), action, /* onRequest= */ false);
         listenForLoss(reason -> action.run());
+    }
+
+    /**
+     * Delivers an interrupt that is due, without waiting for its callback. Call it before the work learns in another
+     * way that it must stop, or the interrupt could arrive during the cleanup.
+     */
+    void interruptIfDue() {
+        Interrupt wanted = interrupt;
+        if (wanted != null && isDue(wanted)) {
+            wanted.action.run();
+        }
+    }
+
+    /** Like {@link #interruptIfDue}, but only on the work's own thread, because interrupting another one can block. */
+    void interruptCallerIfDue() {
+        Interrupt wanted = interrupt;
+        if (wanted != null && wanted.thread.equals(Thread.currentThread())) {
+            interruptIfDue();
+        }
     }
 
     /** Ends the holder's use of the lock, after which its state no longer changes. It returns false the second time. */
@@ -189,15 +215,19 @@ final class Lease implements Watchdog.Dependent {
                 loss = CLIENT_FAILED;
             }
         }
-        Runnable action = interrupt;
-        if (action != null) {
-            action.run();
+        Interrupt wanted = interrupt;
+        if (wanted != null) {
+            wanted.action.run();
         }
     }
 
     @Override
     public synchronized void clientFailed() {
         lose(CLIENT_FAILED);
+    }
+
+    private synchronized boolean isDue(Interrupt wanted) {
+        return loss != null || (wanted.onRequest && stopRequest != null);
     }
 
     private synchronized void listenForStop(Consumer<Loss> listener) {

@@ -14,8 +14,8 @@ import org.jspecify.annotations.Nullable;
  * locks, so workers that disagree about their shares only delay a handover.
  *
  * <p>The worker continues through outages and exceptions of its task, which are logged. It ends permanently when it or
- * its client is closed, at an {@link Error} on one of its threads, or at a failure that no retry can fix, such as a
- * missing permission.
+ * its client is closed, at an {@link Error} on one of its threads other than a stack overflow in the task, or at a
+ * failure that no retry can fix, such as a missing permission.
  */
 public final class ShardWorker implements AutoCloseable {
     private record Campaign(String lockName, ShardWork work, Election election) {}
@@ -47,7 +47,7 @@ public final class ShardWorker implements AutoCloseable {
         this.shards = shards;
         this.task = task;
         this.group = new WorkerGroup(sema, shards, options);
-        this.thread = sema.session().threads().newThread("sema-spread", this::run);
+        this.thread = sema.session().threads().newThreadForCaller("sema-spread", this::run);
     }
 
     static ShardWorker start(Sema sema, LockOptions options, Shards shards, NamedLock.ShardTask task) {
@@ -96,7 +96,7 @@ public final class ShardWorker implements AutoCloseable {
         try {
             sema.session()
                     .threads()
-                    .newThread("sema-spread-check", this::warnOfStuckWork)
+                    .newThreadForCaller("sema-spread-check", this::warnOfStuckWork)
                     .start();
             join();
             while (!closed) {

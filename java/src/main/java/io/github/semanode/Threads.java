@@ -22,12 +22,16 @@ import java.util.concurrent.atomic.AtomicInteger;
  *
  * <p>The program can still exhaust the threads of the process. A holder must be notified of a loss even then, so after
  * {@link #reserve}, no task depends on starting a thread.
+ *
+ * <p>A thread that serves all callers has the context class loader of the thread that built the client, for the
+ * program's log handlers and TLS context. It never inherits that of the caller that happens to start it.
  */
 final class Threads {
     private static final int IDLE_SECONDS = 10;
     private static final int START_RETRY_MILLISECONDS = 250;
 
     private final ThreadFactory factory;
+    private final ContextLoader clientLoader;
     /** Includes the threads of the client's earlier sessions, because a campaign or a listener can outlast its own. */
     private final Set<Thread> started;
 
@@ -46,11 +50,12 @@ final class Threads {
     }
 
     Threads(ThreadFactory factory) {
-        this(factory, ConcurrentHashMap.newKeySet());
+        this(factory, ContextLoader.current(), ConcurrentHashMap.newKeySet());
     }
 
-    private Threads(ThreadFactory factory, Set<Thread> started) {
+    private Threads(ThreadFactory factory, ContextLoader clientLoader, Set<Thread> started) {
         this.factory = factory;
+        this.clientLoader = clientLoader;
         this.started = started;
     }
 
@@ -60,7 +65,7 @@ final class Threads {
 
     /** Returns the threads for the client's next session. */
     Threads successor() {
-        return new Threads(factory, started);
+        return new Threads(factory, clientLoader, started);
     }
 
     /** Starts the threads that run until {@link #stop}. */
@@ -103,7 +108,15 @@ final class Threads {
     Thread newThread(String name, Runnable task) {
         Thread thread = factory.newThread(task);
         thread.setName(name);
+        clientLoader.assignTo(thread);
         return register(thread);
+    }
+
+    /** Returns a thread that serves only the current call, and so has the caller's context class loader. */
+    Thread newThreadForCaller(String name, Runnable task) {
+        Thread thread = newThread(name, task);
+        ContextLoader.current().assignTo(thread);
+        return thread;
     }
 
     boolean includesCurrentThread() {
