@@ -266,3 +266,8 @@ func (e *Election) Close(ctx context.Context) error {
 	}
 	return nil
 }
+
+// isPermanent reports whether no retry can fix an error. Credentials that have worked before may be in the middle of a rotation.
+func isPermanent(err error) bool {
+	return errors.Is(err, sema.ErrInvalid) || errors.Is(err, sema.ErrDenied) || errors.Is(err, sema.ErrClosed)
+}

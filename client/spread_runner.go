@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // A shardRunner acquires one shard's lock and calls the work, repeatedly, until it is stopped.
@@ -31,7 +32,7 @@ func (w *worker) startRunner(ctx context.Context, shard string) *shardRunner {
 		for ctx.Err() == nil {
 			next := time.Now().Add(spreadInterval)
 			r.runOnce(ctx)
-			sleep(ctx, time.Until(next))
+			wakeup.Sleep(ctx, time.Until(next))
 		}
 	})
 	return r

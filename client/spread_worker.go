@@ -2,14 +2,13 @@ package client
 
 import (
 	"context"
-	"errors"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 const (
@@ -18,7 +17,7 @@ const (
 	spreadReadTimeout = 10 * time.Second
 )
 
-// A worker is one call of [Client.Spread]. It follows the members of its group, and has a runner for each shard of its share.
+// A worker is one call of [Client.Spread]. It has a runner for each shard of its share.
 // Exclusion depends only on the shards' locks, so workers that disagree on the members only delay a handover.
 type worker struct {
 	client      *Client
@@ -38,78 +37,14 @@ type worker struct {
 	warnedAt time.Time               // of the latest failed read
 }
 
-// A groupView is what a worker has read since it last joined its group.
-type groupView struct {
-	token    uint64 // of the membership
-	members  []string
-	workerOf map[string]string
-	readAt   time.Time // of the latest linearizable read
-}
-
 // run keeps the runners in line with the worker's share until ctx is done.
 func (w *worker) run(ctx context.Context, membership *Election) {
 	for ctx.Err() == nil {
 		w.followGroup(ctx, membership)
 		w.startRunners(ctx)
 		w.handOver(ctx)
-		sleep(ctx, spreadInterval)
+		wakeup.Sleep(ctx, spreadInterval)
 	}
-}
-
-// followGroup updates the view. A worker that is not a member has no share.
-func (w *worker) followGroup(ctx context.Context, membership *Election) {
-	wait, cancel := context.WithTimeout(ctx, spreadInterval)
-	defer cancel()
-	_, token, _ := membership.Await(wait) // the token is 0 after an error
-	if err := context.Cause(membership.life); err != nil {
-		w.fail(err)
-	}
-
-	// The first read comes one round after the join. Otherwise the first of many workers that join together would take all shards.
-	if token == 0 || token != w.view.token {
-		w.view = groupView{token: token}
-		return
-	}
-	if err := w.updateView(ctx); err != nil {
-		w.readFailed(ctx, w.group, err)
-	}
-}
-
-// updateView reads the members. A linearizable read costs a log entry, so it mostly uses a stale one to detect changes.
-// The view depends only on linearizable reads, so a node that lags can delay a change by one TTL, but cannot cause one.
-func (w *worker) updateView(ctx context.Context) error {
-	if time.Since(w.view.readAt) < w.opts.ttl() {
-		members, err := w.readMembers(ctx, true)
-		if err != nil || slices.Equal(members, w.view.members) {
-			return err
-		}
-	}
-	members, err := w.readMembers(ctx, false)
-	if err != nil {
-		return err
-	}
-	w.view.readAt = time.Now()
-	if !slices.Equal(members, w.view.members) {
-		w.view.members = members
-		w.view.workerOf = assign(w.shards, members)
-	}
-	return nil
-}
-
-// readMembers returns the live members in sorted order. They always include this worker.
-func (w *worker) readMembers(ctx context.Context, stale bool) ([]string, error) {
-	group, err := w.read(ctx, sema.GetRequest{Name: w.group, Holders: maxWorkers, Stale: stale})
-	if err != nil {
-		return nil, err
-	}
-	members := []string{w.member}
-	for _, holder := range group.Holders {
-		if !holder.Expired {
-			members = append(members, holder.Owner)
-		}
-	}
-	slices.Sort(members)
-	return slices.Compact(members), nil
 }
 
 func (w *worker) read(ctx context.Context, req sema.GetRequest) (sema.GetResult, error) {
@@ -162,18 +97,5 @@ func (w *worker) readFailed(ctx context.Context, name string, err error) {
 	case ctx.Err() == nil && time.Since(w.warnedAt) >= w.opts.ttl():
 		w.warnedAt = time.Now()
 		w.log.Warn("read failed, keeping the current shards", "name", name, "error", err)
-	}
-}
-
-// isPermanent reports whether no retry can fix an error. Credentials that have worked before may be in the middle of a rotation.
-func isPermanent(err error) bool {
-	return errors.Is(err, sema.ErrInvalid) || errors.Is(err, sema.ErrDenied) || errors.Is(err, sema.ErrClosed)
-}
-
-// sleep returns after d, or when ctx is done.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }
