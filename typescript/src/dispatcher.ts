@@ -129,6 +129,19 @@ export class Dispatcher {
     thread.drop(timer);
   }
 
+  /**
+   * Makes the worker thread warn once per `interval` while the program's event loop is blocked for longer than that. It
+   * returns when the signal aborts or the client closes.
+   */
+  async warnWhileBlocked(text: string, interval: number, signal: AbortSignal): Promise<void> {
+    while (!signal.aborted && !this.#closed) {
+      const alarm = thread.newId();
+      thread.start(alarm, this.#settings, { op: "alarm", text, interval }, () => {});
+      await this.sleep(interval, signal);
+      thread.drop(alarm);
+    }
+  }
+
   /** Makes `waitFor` and `disconnect` check their conditions again. */
   wake(): void {
     if (this.#sleepers.size === 0) return;

@@ -67,6 +67,8 @@ export class Candidate implements Election {
   readonly #began = monotonic();
   /** The lock of the current term, until its release has finished. */
   #term: HeldLock | undefined;
+  /** When the running acquire began. */
+  #waitingSince: number | undefined;
   #warnedOfEnd = false;
   #wasElected = false;
   #ended = false;
@@ -113,6 +115,11 @@ export class Candidate implements Election {
     if (this.#term?.held) stop(this.#term, reason);
   }
 
+  /** Returns how long the running acquire has waited, or 0 if there is none. */
+  waitTime(): number {
+    return this.#waitingSince === undefined ? 0 : monotonic() - this.#waitingSince;
+  }
+
   get #closed(): boolean {
     return this.#closing.signal.aborted || this.#dispatcher.closed;
   }
@@ -136,6 +143,7 @@ export class Candidate implements Election {
 
   /** Waits for the lock and runs one term. It rejects only if the acquire has failed permanently. */
   async #campaignOnce(): Promise<void> {
+    this.#waitingSince = monotonic();
     try {
       await this.#locks.run(this.#name, this.#options, (lock) => this.#runTerm(lock));
     } catch (error) {
@@ -144,11 +152,13 @@ export class Candidate implements Election {
       else if (this.#isPermanent(error)) throw error;
       else this.#warn(`retrying: ${messageOf(error)}`);
     } finally {
+      this.#waitingSince = undefined;
       this.#term = undefined;
     }
   }
 
   async #runTerm(lock: HeldLock): Promise<void> {
+    this.#waitingSince = undefined;
     if (this.#closed) return;
     this.#term = lock;
     this.#wasElected = true;

@@ -20,5 +20,5 @@ export {
 export * as fence from "./fence/index.js";
 export type { AcquiredLock, DetachableLock, Lock } from "./lock.js";
 export type { Work } from "./locks.js";
-export type { ShardWork, ShardWorker } from "./spread/worker.js";
+export type { ShardWork, ShardWorker } from "./spread/spreader.js";
 export type * from "./types.js";

@@ -59,6 +59,8 @@ export type Operation =
   | { op: "watch"; stream: number; prefix: string }
   | { op: "free"; name: string; wait: number | null }
   | { op: "sleep"; time: number | null }
+  /** After two intervals, writes a warning to stderr once per interval until it is canceled. */
+  | { op: "alarm"; text: string; interval: number }
   | { op: "status" }
   | { op: "disconnect" };
 

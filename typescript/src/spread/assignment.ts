@@ -3,8 +3,7 @@
 
 import { createHash } from "node:crypto";
 
-/** Leaves room for "#" and the key in an owner's 256 bytes. */
-const MAX_OWNER_PREFIX = 239;
+export const MAX_OWNER_BYTES = 256;
 /** The number of pairs that `assign` hashes or sorts between two pauses. They take a few milliseconds. */
 const PAIRS_PER_TURN = 1000;
 
@@ -32,10 +31,12 @@ export function groupName(name: string, shards: readonly string[]): string {
   return `${name}/groups/${sha256(sorted.join("\n")).slice(0, 16)}`;
 }
 
-/** Returns the owner that identifies a worker in its group. */
+/** Returns the owner that identifies a worker in its group. The key is ASCII. */
 export function memberOwner(owner: string, key: string): string {
-  const { read } = new TextEncoder().encodeInto(owner, new Uint8Array(MAX_OWNER_PREFIX)); // only whole characters
-  return `${owner.slice(0, read)}#${key}`;
+  const suffix = `#${key}`;
+  const prefix = new Uint8Array(MAX_OWNER_BYTES - suffix.length);
+  const { read } = new TextEncoder().encodeInto(owner, prefix); // only whole characters
+  return owner.slice(0, read) + suffix;
 }
 
 /**

@@ -5,12 +5,12 @@ import { randomBytes } from "node:crypto";
 import { checkCampaign, checkOptions, DEFAULT_TTL, invalid, text } from "../arguments.js";
 import { InvalidRequestError } from "../errors.js";
 import type { SpreadOptions } from "../types.js";
-import { groupName, memberOwner, shardName, workerName } from "./assignment.js";
+import { groupName, MAX_OWNER_BYTES, memberOwner, shardName, workerName } from "./assignment.js";
+import { formatTag, type ProcessId, thisProcess } from "./process.js";
 
 const SPREAD_OPTIONS = ["owner", "ttl", "windDown", "atLeast", "atMost"];
 const MAX_SHARDS = 1000;
 const MAX_NAME_BYTES = 512;
-const MAX_OWNER_BYTES = 256;
 const MIN_TTL = 100;
 const MAX_DURATION = 7 * 24 * 3_600_000;
 
@@ -26,6 +26,8 @@ export interface Plan {
   readonly membership: string;
   /** This worker's owner in the group. */
   readonly member: string;
+  /** The process in the tag of `member`, if it has one. */
+  readonly process: ProcessId | undefined;
 }
 
 export function newPlan(name: string, list: readonly string[], options: SpreadOptions, defaultOwner: string): Plan {
@@ -41,7 +43,10 @@ export function newPlan(name: string, list: readonly string[], options: SpreadOp
   checkText('name, followed by "/workers/" and 16 digits,', membership, MAX_NAME_BYTES);
   const shards = distinctShards(name, list);
   const group = groupName(name, shards);
-  return { name, shards, options: { ...options }, ttl, group, membership, member: memberOwner(owner, key) };
+  const self = thisProcess();
+  const tag = self ? formatTag(self) : "";
+  const member = memberOwner(owner, key + tag);
+  return { name, shards, options: { ...options }, ttl, group, membership, member, process: self };
 }
 
 function distinctShards(name: string, list: readonly string[]): string[] {

@@ -6,6 +6,7 @@ import { partsOf } from "../parts.js";
 import type { AcquireRequest, Grant, Message, Operation } from "../protocol.js";
 import type { Change, HeldPart } from "../types.js";
 import { Acquire, type Acquired } from "./acquire.js";
+import { alarm } from "./alarm.js";
 import type { Call } from "./call.js";
 import { detach } from "./detach.js";
 import { waitUntilFree } from "./free.js";
@@ -42,7 +43,7 @@ export class Operations {
     const { session } = entry;
     const scope = new Scope();
     this.#scopes.set(id, scope);
-    const contactsCluster = operation.op !== "sleep" && operation.op !== "disconnect";
+    const contactsCluster = operation.op !== "sleep" && operation.op !== "alarm" && operation.op !== "disconnect";
     if (contactsCluster) session.contact.noteCall();
     try {
       if (operation.op === "acquire") {
@@ -122,6 +123,8 @@ export class Operations {
         return awaitFree(session, operation, scope);
       case "sleep":
         return sleep(operation.time ?? Number.POSITIVE_INFINITY, scope);
+      case "alarm":
+        return alarm(operation.text, operation.interval, scope);
       case "disconnect":
         session.disconnect();
         return undefined;

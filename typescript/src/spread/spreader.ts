@@ -13,6 +13,8 @@ import type { Reads } from "../reads.js";
 import { shardName } from "./assignment.js";
 import { GroupView } from "./group.js";
 import type { Plan } from "./plan.js";
+import { awaitCrashed } from "./restart.js";
+import { describe, LongWaits, warn } from "./warnings.js";
 
 /** The time between two rounds of a worker. */
 const INTERVAL = 1000;
@@ -35,7 +37,7 @@ const SHARD: Role = {
   work: "the work",
   hasProvenCredentials: true,
   logsPermanentError: false,
-  describeLoss: (cause) => `the lock was lost: ${cause}`,
+  describeLoss: (cause) => `lock lost: ${cause}`,
 };
 
 /** The function that `spread` runs while it holds the lock of a shard. */
@@ -67,11 +69,13 @@ export class Spreader implements ShardWorker {
   readonly #plan: Plan;
   readonly #work: ShardWork;
   readonly #closing = new AbortController();
-  readonly #membership: Candidate;
+  readonly #longWaits: LongWaits;
   /** The candidates by shard. One that has withdrawn stays until its work has returned, which prevents a second call. */
   readonly #candidates = new Map<string, Candidate>();
   /** The locks that `work` has received. */
   readonly #shardLocks = new WeakSet<Lock>();
+  /** It is undefined until the worker starts to join. */
+  #membership: Candidate | undefined;
   /** Each join replaces the view. */
   #view: GroupView | undefined;
   #warnedOfReadAt = Number.NEGATIVE_INFINITY;
@@ -84,9 +88,7 @@ export class Spreader implements ShardWorker {
     this.#reads = reads;
     this.#plan = plan;
     this.#work = work;
-    const options = { owner: plan.member, ttl: plan.ttl, also: [{ name: plan.group, permits: MAX_WORKERS }] };
-    this.#membership = new Candidate(dispatcher, locks, plan.membership, options, (lock) => this.#join(lock), MEMBER);
-    this.#membership.done.catch((error) => this.#fail(error));
+    this.#longWaits = new LongWaits(reads, plan);
     this.done = runOutsideLocks(() => this.#run());
     this.done.catch(() => {}); // a caller need not observe the result
   }
@@ -108,23 +110,46 @@ export class Spreader implements ShardWorker {
   }
 
   async #run(): Promise<void> {
-    await this.#repeatRounds().catch((error) => this.#fail(error));
+    const fail = (error: unknown) => this.#fail(error);
+    await Promise.all([this.#serve().catch(fail), this.#watchEventLoop().catch(fail)]);
     const candidates = [this.#membership, ...this.#candidates.values()];
-    await Promise.allSettled(candidates.map(({ done }) => done));
+    await Promise.allSettled(candidates.map((candidate) => candidate?.done));
     this.#ended = true;
     this.#dispatcher.wake();
     if (this.#failure) throw this.#failure;
   }
 
-  async #repeatRounds(): Promise<void> {
+  /**
+   * The worker thread renews the membership while the event loop is blocked, so no other worker takes over. Leaving the
+   * group instead would move a shard during each long step, which then never finishes.
+   */
+  #watchEventLoop(): Promise<void> {
+    const text = describe(this.#plan.name, "its event loop is blocked, which stops its shards");
+    return this.#dispatcher.warnWhileBlocked(text, this.#plan.ttl, this.#closing.signal);
+  }
+
+  /** Joins the group, and repeats the rounds until the worker is closed. */
+  async #serve(): Promise<void> {
     const { signal } = this.#closing;
+    await awaitCrashed(this.#dispatcher, this.#reads, this.#plan, signal);
+    if (this.#closed) return;
+    this.#startMembership();
     while (!this.#closed) {
-      if (this.#membership.isLeader()) await this.#view?.update(signal).catch((error) => this.#readFailed(error));
+      if (this.#membership?.isLeader()) await this.#view?.update(signal).catch((error) => this.#readFailed(error));
       if (this.#closed) return;
       this.#startCampaigns();
       await this.#handOver().catch((error) => this.#readFailed(error));
+      await this.#longWaits.check(this.#waitTimes(), signal).catch((error) => this.#readFailed(error));
       await this.#dispatcher.sleep(INTERVAL, signal);
     }
+  }
+
+  #startMembership(): void {
+    const { membership, member, ttl, group } = this.#plan;
+    const options = { owner: member, ttl, also: [{ name: group, permits: MAX_WORKERS }] };
+    const join = (lock: Lock) => this.#join(lock);
+    this.#membership = new Candidate(this.#dispatcher, this.#locks, membership, options, join, MEMBER);
+    this.#membership.done.catch((error) => this.#fail(error));
   }
 
   /** Keeps the worker in its group until the membership is lost or withdrawn. */
@@ -135,8 +160,17 @@ export class Spreader implements ShardWorker {
 
   /** Returns the shards that are assigned to this worker. It has none while it is not a member. */
   #share(): Set<string> {
-    if (!this.#membership.isLeader()) return new Set();
+    if (!this.#membership?.isLeader()) return new Set();
     return new Set(this.#plan.shards.filter((shard) => this.#view?.isAssigned(shard)));
+  }
+
+  /** Returns how long the worker has waited for each shard of its share, by lock name. */
+  #waitTimes(): Map<string, number> {
+    const times = new Map<string, number>();
+    for (const shard of this.#share()) {
+      times.set(shardName(this.#plan.name, shard), this.#candidates.get(shard)?.waitTime() ?? 0);
+    }
+    return times;
   }
 
   #startCampaigns(): void {
@@ -169,11 +203,11 @@ export class Spreader implements ShardWorker {
   /** Runs the work, and warns for each TTL that passes between the abort of its signal and its end. */
   async #callWork(shard: string, lock: AcquiredLock): Promise<void> {
     const { name, signal } = lock;
-    const warn = () => process.emitWarning(`shard ${JSON.stringify(name)}: the work has not stopped`, "SemaWarning");
+    const text = `shard ${JSON.stringify(name)}: the work has not stopped`;
     let timer: NodeJS.Timeout | undefined;
     const startWarnings = () => {
       // A timer of the worker thread would keep the process alive after its client has closed.
-      timer = setInterval(warn, this.#plan.ttl).unref();
+      timer = setInterval(() => process.emitWarning(text, "SemaWarning"), this.#plan.ttl).unref();
     };
     if (signal.aborted) startWarnings();
     else signal.addEventListener("abort", startWarnings);
@@ -208,11 +242,11 @@ export class Spreader implements ShardWorker {
   #stop(reason: string): void {
     if (this.#closing.signal.aborted) return;
     this.#closing.abort();
-    this.#membership.withdraw(reason);
+    this.#membership?.withdraw(reason);
     for (const candidate of this.#candidates.values()) candidate.withdraw(reason);
   }
 
   #warn(event: string): void {
-    process.emitWarning(`worker ${JSON.stringify(this.#plan.name)}: ${event}`, "SemaWarning");
+    warn(this.#plan.name, event);
   }
 }
