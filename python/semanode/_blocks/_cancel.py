@@ -14,6 +14,7 @@ from typing import Any
 
 from semanode._blocks._caller import running_loop
 from semanode._leases._lease import Canceller, Lease
+from semanode._runtime import _clock
 from semanode._runtime._promise import Promise
 
 
@@ -70,7 +71,7 @@ async def deliver_cancellation(lease: Lease) -> None:
     earlier_cancellations = caller.cancelling()
     _cancel_early(lease)
     if caller.cancelling() > earlier_cancellations:  # the caller is a block's task, or such a task awaits it
-        await asyncio.sleep(0)
+        await _clock.sleep(0)
 
 
 async def wait_for_end(ended: Promise[Any]) -> None:
