@@ -42,7 +42,17 @@ func MaxRenewalBatch() int {
 
 // The parts of Spread on which all clients must agree.
 var (
-	Assign      = assign
-	GroupName   = groupName
-	MemberOwner = memberOwner
+	Assign       = assign
+	GroupName    = groupName
+	MemberOwner  = memberOwner
+	HostChecksum = hostChecksum
 )
+
+// ProcessOf returns the parts of the process tag in a member's owner.
+func ProcessOf(member string) (host string, pid int, nonce string) {
+	p := processOf(member)
+	return p.host, p.pid, p.nonce
+}
+
+// ThisProcessTag returns the tag of this process's members.
+func ThisProcessTag() string { return thisProcess().tag() }

@@ -32,6 +32,9 @@ const (
 // opts applies to each shard's lock. As for [Client.Campaign], Wait, Permits and Shared must not be set, and neither
 // must Also. Warnings go to [Config.Logger], or to [log/slog.Default] if there is none.
 //
+// If a worker on this host has crashed soon after it joined, Spread waits for up to one TTL before it joins, so that a crash
+// loop costs only one worker's share.
+//
 // Spread continues through outages. It ends when ctx is done, or at an error that a retry cannot fix, such as
 // [sema.ErrDenied]. It then waits until all calls of work have returned, releases the locks, and returns the reason.
 // That is never nil: after an ordinary stop, it is the cause of ctx.
@@ -51,7 +54,7 @@ func (c *Client) Spread(ctx context.Context, name string, shards []string, opts 
 		log:     c.caller.log,
 		name:    name,
 		group:   groupName(name, shards),
-		member:  memberOwner(opts.Owner, key),
+		member:  memberOwner(opts.Owner, key+thisProcess().tag()),
 		shards:  shards,
 		opts:    opts,
 		work:    work,
@@ -63,6 +66,10 @@ func (c *Client) Spread(ctx context.Context, name string, shards []string, opts 
 		w.logsLosses = true
 	}
 
+	w.awaitCrashedMembers(ctx, thisProcess())
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
 	group := sema.Part{Name: w.group, Permits: maxWorkers}
 	memberOpts := LockOptions{Owner: w.member, TTL: opts.ttl(), Also: []sema.Part{group}}
 	membership, err := c.campaign(ctx, workerName(name, key), memberOpts, w.log, false)

@@ -20,12 +20,17 @@ func TestSpreadAgreesWithSharedCases(t *testing.T) {
 			Shards      []string
 			Shares      map[string][]string
 		}
-		Members []struct{ Owner, Key, Member string }
+		Members   []struct{ Owner, Key, Member string }
+		Hosts     []struct{ Name, Checksum string }
+		Processes []struct {
+			Owner, Host, Nonce string
+			PID                int
+		}
 	}
 	text, err := os.ReadFile("../conformance/spread.json")
 	testutil.Must(t, err)
 	testutil.Must(t, json.Unmarshal(text, &cases))
-	if len(cases.Assignments) == 0 || len(cases.Members) == 0 {
+	if min(len(cases.Assignments), len(cases.Members), len(cases.Hosts), len(cases.Processes)) == 0 {
 		t.Fatal("the file has no cases")
 	}
 
@@ -47,6 +52,16 @@ func TestSpreadAgreesWithSharedCases(t *testing.T) {
 	for _, c := range cases.Members {
 		if got := client.MemberOwner(c.Owner, c.Key); got != c.Member {
 			t.Errorf("got the member %q, want %q", got, c.Member)
+		}
+	}
+	for _, c := range cases.Hosts {
+		if got := client.HostChecksum(c.Name); got != c.Checksum {
+			t.Errorf("the checksum of %q is %s, want %s", c.Name, got, c.Checksum)
+		}
+	}
+	for _, c := range cases.Processes {
+		if host, pid, nonce := client.ProcessOf(c.Owner); host != c.Host || pid != c.PID || nonce != c.Nonce {
+			t.Errorf("got the process %q, %d, %q, want %+v", host, pid, nonce, c)
 		}
 	}
 }

@@ -19,8 +19,10 @@ type shardRunner struct {
 	shard  string
 	name   string // of the lock
 	stop   context.CancelFunc
-	lock   atomic.Pointer[Lock] // set during a call of the work
 	ended  atomic.Bool
+
+	waitingSince atomic.Pointer[time.Time] // set during an acquire
+	lock         atomic.Pointer[Lock]      // set during a call of the work
 }
 
 func (w *worker) startRunner(ctx context.Context, shard string) *shardRunner {
@@ -44,9 +46,22 @@ func (r *shardRunner) isWorking() bool {
 	return lock != nil && lock.Context().Err() == nil
 }
 
+// hasWaited reports whether the current acquire has lasted for at least d.
+func (r *shardRunner) hasWaited(d time.Duration) bool {
+	since := r.waitingSince.Load()
+	return since != nil && time.Since(*since) >= d
+}
+
+func (r *shardRunner) acquire(ctx context.Context) (*Lock, error) {
+	now := time.Now()
+	r.waitingSince.Store(&now)
+	defer r.waitingSince.Store(nil)
+	return r.worker.client.Lock(ctx, r.name, r.worker.opts)
+}
+
 func (r *shardRunner) runOnce(ctx context.Context) {
 	w := r.worker
-	lock, err := w.client.Lock(ctx, r.name, w.opts)
+	lock, err := r.acquire(ctx)
 	switch {
 	case err == nil:
 		defer r.release(ctx, lock)

@@ -142,6 +142,47 @@ func TestSpreadServesShardsThatOnlyNewWorkerKnows(t *testing.T) {
 	})
 }
 
+func TestSpreadWarnsOfHolderWithAnotherList(t *testing.T) {
+	const warning = "still waiting for shards"
+	for description, c := range map[string]struct {
+		opts  client.LockOptions
+		limit time.Duration
+	}{
+		"TTL":       {client.LockOptions{TTL: 10 * time.Second}, 30 * time.Second},
+		"short TTL": {client.LockOptions{TTL: 300 * time.Millisecond}, 3 * time.Second},
+		"AtLeast":   {client.LockOptions{TTL: 10 * time.Second, AtLeast: 5 * time.Second}, 35 * time.Second},
+	} {
+		t.Run(description, func(t *testing.T) {
+			withFleet(t, func(f *fleet) {
+				f.add(numbered(3), client.LockOptions{Owner: "old"}, untilCanceled)
+				f.pass(settleTime)
+				f.add(numbered(4), c.opts, untilCanceled)
+				f.pass(c.limit) // its wait begins one round after the join
+				f.requireWarnings(warning, 0)
+				f.pass(2 * time.Second)
+				f.requireWarnings("count=3 name=feeds/shards/0 holder=old", 1)
+				f.pass(c.limit)
+				f.requireWarnings(warning, 2)
+			})
+		})
+	}
+}
+
+func TestSpreadDoesNotBlameMissingHolder(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.node.Intercept(func(ctx context.Context, req any, apply func() error) error {
+			if acquireOf("feeds/shards/")(req) {
+				<-ctx.Done()
+				return ctx.Err()
+			}
+			return apply()
+		})
+		f.addIdle(1, numbered(2))
+		f.pass(10 * sema.DefaultTimeout)
+		f.requireWarnings("still waiting for shards", 0)
+	})
+}
+
 func TestSpreadKeepsShardUntilSuccessorWaits(t *testing.T) {
 	withFleet(t, func(f *fleet) {
 		f.addIdle(1, numbered(4))

@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,6 +17,8 @@ const (
 	// spreadInterval is the time between two rounds of a worker, and the least time between two acquires of a shard.
 	spreadInterval    = time.Second
 	spreadReadTimeout = 10 * time.Second
+	// longWaitTTLs is how many TTLs a worker waits for a shard before it warns. After a crash of the holder, it waits for one.
+	longWaitTTLs = 3
 )
 
 // A worker is one call of [Client.Spread]. It has a runner for each shard of its share.
@@ -32,9 +36,10 @@ type worker struct {
 	running     sync.WaitGroup          // the runners
 
 	// Only run uses the fields below.
-	view     groupView
-	runners  map[string]*shardRunner // a runner stays here until its work has returned
-	warnedAt time.Time               // of the latest failed read
+	view      groupView
+	runners   map[string]*shardRunner // a runner stays here until its work has returned
+	warnedAt  time.Time               // of the latest failed read
+	checkedAt time.Time               // of the latest check of a long wait
 }
 
 // run keeps the runners in line with the worker's share until ctx is done.
@@ -43,6 +48,7 @@ func (w *worker) run(ctx context.Context, membership *Election) {
 		w.followGroup(ctx, membership)
 		w.startRunners(ctx)
 		w.handOver(ctx)
+		w.warnOfLongWaits(ctx)
 		wakeup.Sleep(ctx, spreadInterval)
 	}
 }
@@ -87,6 +93,31 @@ func (w *worker) handOver(ctx context.Context) {
 		if lock.Info.Waiting > 0 {
 			r.stop()
 		}
+	}
+}
+
+// warnOfLongWaits reports the shards of the share that their holders do not hand over.
+func (w *worker) warnOfLongWaits(ctx context.Context) {
+	limit := w.opts.AtLeast + longWaitTTLs*max(w.opts.ttl(), spreadInterval)
+	var names []string
+	for shard, r := range w.runners {
+		if w.isAssigned(shard) && r.hasWaited(limit) {
+			names = append(names, r.name)
+		}
+	}
+	if len(names) == 0 || time.Since(w.checkedAt) < limit {
+		return
+	}
+	w.checkedAt = time.Now()
+
+	name := slices.Min(names)
+	lock, err := w.read(ctx, sema.GetRequest{Name: name})
+	switch {
+	case errors.Is(err, sema.ErrNotFound): // the wait has another cause, such as a quota
+	case err != nil:
+		w.readFailed(ctx, name, err)
+	case !lock.Info.Expired:
+		w.log.Warn("still waiting for shards, their holder has another list or hangs", "count", len(names), "name", name, "holder", lock.Info.Owner)
 	}
 }
 
