@@ -77,8 +77,8 @@ class ContextLoaderTest extends RealNodeFixture {
                 callWith(callerLoader, () -> lock.callAsync(hold -> completedFuture(true), executor));
         var unused = result.whenComplete((value, error) -> recordLoader());
         sema.session().close();
-        assertThat(Background.resultOf(seen)).isSameAs(callerLoader);
         otherWork.complete(true);
+        assertThat(Background.resultOf(seen)).isSameAs(callerLoader);
     }
 
     @Test
