@@ -12,7 +12,7 @@ from semanode._blocks._caller import running_loop
 from semanode._errors import Denied, InvalidRequest, Unauthenticated
 from semanode._leases._deadline import Deadline
 from semanode._lifecycle import Lifecycle
-from semanode._lock import Lock
+from semanode._lock import Lock, Template
 from semanode._runtime import _io_thread, _log, _process, _timeouts
 from semanode._term import Term
 from semanode._wording import ELECTION
@@ -30,7 +30,7 @@ class Election(Lifecycle):
 
     def __init__(self, template: Lock, lead: Callable[[Lock], Any]) -> None:
         unused_warning = "an election from Client.campaign never started: enter its block, or call start()"
-        super().__init__(template, lead, unused_warning)
+        super().__init__(Template.of(template), lead, unused_warning)
         self._lead = lead
         self._warned_in: _process.Process | None = None
         """The forked process that has logged the warning of `is_leader`."""
@@ -73,7 +73,7 @@ class Election(Lifecycle):
 
     def _new_term(self) -> Term:
         # With a lock object of its own, work that outlives a term never sees the token of the next one.
-        lock = Lock(self._template._client, self._template._options)
+        lock = Lock(self._template.client, self._template.options)
         self._term = Term(lock, self._closed, self._wording)
         return self._term
 

@@ -6,10 +6,10 @@ from collections.abc import Collection
 from contextlib import suppress
 
 from semanode import _assignment
-from semanode._backend import Backend
+from semanode._backend import Backend, Request
+from semanode._blocks._loss import LossEvent
 from semanode._errors import InvalidRequest
 from semanode._leases._deadline import Deadline
-from semanode._lock import Lock
 from semanode._runtime import _clock, _native, _timeouts
 from semanode._runtime._promise import Promise
 
@@ -20,12 +20,12 @@ MAX_WORKERS = 100
 class GroupView:
     """One worker's view, from its join until it loses its membership. Only the I/O thread calls `update`."""
 
-    def __init__(self, membership: Lock, shards: Collection[str]) -> None:
-        request = membership._options.request
+    def __init__(self, request: Request, lost: LossEvent, shards: Collection[str]) -> None:
+        """`request` and `lost` are those of the membership's lock."""
         self._group = request.terms.also[0].name
         self._member = request.owner
         self._ttl = request.ttl.total_seconds()
-        self._lost = membership.lost
+        self._lost = lost
         self._shards = shards
         self._workers: set[str] = set()
         self._share: set[str] = set()

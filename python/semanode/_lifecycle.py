@@ -15,7 +15,7 @@ from typing import Any, Self
 from semanode._blocks._caller import Caller, running_loop
 from semanode._errors import InvalidRequest
 from semanode._leases._session import Session
-from semanode._lock import Lock
+from semanode._lock import Template
 from semanode._runtime import _io_thread, _log, _process, _timeouts
 from semanode._runtime._promise import Promise
 from semanode._runtime._results import Answer
@@ -24,7 +24,7 @@ from semanode._term import Term
 from semanode._wording import Wording
 
 _OWN_THREAD = (None, None)
-"""Stands for the `Caller.runner` of a campaign that shares its thread with no other code."""
+"""Stands for the `Caller.runner` of an election or worker that shares its thread with no other code."""
 
 
 class Lifecycle(abc.ABC):
@@ -32,9 +32,9 @@ class Lifecycle(abc.ABC):
 
     _wording: Wording
 
-    def __init__(self, template: Lock, function: Callable[..., Any], unused_warning: str) -> None:
+    def __init__(self, template: Template, function: Callable[..., Any], unused_warning: str) -> None:
         self._template = template
-        self._name = template.name
+        self._name = template.options.request.name
         self._is_async = _is_coroutine_function(function)
         self._closed: Promise[None] = Promise()
         self._ended: Promise[None] = Promise()
@@ -61,7 +61,7 @@ class Lifecycle(abc.ABC):
             await self.close()
 
     def start(self) -> Self:
-        """Join, unless the campaign is running. An `async def` as `lead` or `work` runs in the caller's event loop."""
+        """Join, unless it has already started. An `async def` as `lead` or `work` runs in the caller's event loop."""
         self._unused.disarm()
         if self._is_over():
             raise self._misuse("the {subject} is closed: call {method}() again")
@@ -82,7 +82,7 @@ class Lifecycle(abc.ABC):
         return _Leaving(self)
 
     def wait(self) -> None:
-        """Block until the campaign has ended, and raise the error that ended it, if any."""
+        """Block until the election or worker has ended, and raise the error that ended it, if any."""
         self._check_can_wait()
         if self._runner == Caller.current().runner and not self._ended.done:
             raise self._misuse("wait() would block the {subject}'s event loop: use wait_async()")
@@ -90,7 +90,7 @@ class Lifecycle(abc.ABC):
         self._ended.result()
 
     async def wait_async(self) -> None:
-        """The same as `wait`, for coroutines. Cancelling it does not end the campaign."""
+        """The same as `wait`, for coroutines. Cancelling it does not end the election or worker."""
         self._check_can_wait()
         await self._ended
         self._ended.result()
@@ -105,7 +105,7 @@ class Lifecycle(abc.ABC):
 
     @abc.abstractmethod
     def _term_of_caller(self) -> Term | None:
-        """Return the term in which the caller runs, if it is one of this campaign."""
+        """Return the term in which the caller runs, if it belongs to this election or worker."""
 
     def _misuse(self, text: str) -> InvalidRequest:
         return InvalidRequest(self._wording.fill(text), name=self._name)
@@ -149,7 +149,7 @@ class Lifecycle(abc.ABC):
         self._process = _process.current()
         if self._is_async:
             self._runner = Caller.current().runner
-        blocks = self._template._client._session().blocks
+        blocks = self._template.session().blocks
         blocks[self] = self._runner
         self._ended.subscribe(lambda: blocks.pop(self, None))
         name = f"semanode-{self._wording.subject}"
@@ -182,16 +182,16 @@ class Lifecycle(abc.ABC):
 
 
 class _Leaving(Answer[None]):
-    """The result of `Lifecycle.close`. It does not wait for a campaign that cannot end while its caller waits."""
+    """The result of `Lifecycle.close`. It does not wait if its caller's wait would prevent the end."""
 
-    def __init__(self, campaign: Lifecycle) -> None:
-        self._campaign = campaign
-        was_started_here = campaign._process == _process.current()
-        self._can_end = was_started_here and not campaign._term_of_caller()
+    def __init__(self, lifecycle: Lifecycle) -> None:
+        self._lifecycle = lifecycle
+        was_started_here = lifecycle._process == _process.current()
+        self._can_end = was_started_here and not lifecycle._term_of_caller()
         super().__init__(self._wait, delays_exit=True)
 
     def result(self) -> None:
-        blocks_event_loop = self._campaign._runner == Caller.current().runner
+        blocks_event_loop = self._lifecycle._runner == Caller.current().runner
         if not blocks_event_loop:
             super().result()
 
@@ -200,14 +200,14 @@ class _Leaving(Answer[None]):
             return
         try:
             async with asyncio.timeout(_timeouts.RESIGN_PATIENCE):
-                await self._campaign._ended
+                await self._lifecycle._ended
         except TimeoutError:
             text = "{subject} %r: {function} has not stopped after close, and keeps the lock until it returns"
-            _log.log(logging.WARNING, self._campaign._wording.fill(text), self._campaign._name)
+            _log.log(logging.WARNING, self._lifecycle._wording.fill(text), self._lifecycle._name)
 
 
 def close_all(session: Session) -> set[object]:
-    """Close a session's campaigns without waiting. Return their keys in `Session.blocks` that enclose the caller."""
+    """Close the elections and workers without waiting. Return the keys of `Session.blocks` that enclose the caller."""
     enclosing: set[object] = set()
     for block in session.blocks.copy():
         if isinstance(block, Lifecycle):

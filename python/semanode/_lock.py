@@ -570,6 +570,26 @@ class Lock:
         return entry
 
 
+@dataclass(frozen=True, slots=True)
+class Template:
+    """The client and the options from which an election or a shard worker creates its locks."""
+
+    client: _Client
+    options: Options
+
+    @staticmethod
+    def of(lock: Lock) -> Template:
+        return Template(lock._client, lock._options)
+
+    def session(self) -> Session:
+        """Return the client's session in this process."""
+        return self.client._session()
+
+    def owner(self) -> str:
+        """Return the owner of the locks in this process."""
+        return self.options.request.owner or self.session().default_owner
+
+
 def _report_loss(entry: Entry) -> None:
     """Report a loss at the end of work that has raised no exception."""
     if not entry.done:
