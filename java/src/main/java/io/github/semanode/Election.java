@@ -33,6 +33,9 @@ public final class Election implements AutoCloseable {
     private @Nullable Hold term;
     private boolean closed;
 
+    /** Measures the acquire that is in progress. */
+    private volatile @Nullable Stopwatch waiting;
+
     /** The campaign has had a queue position or a term, so a rejection of its credentials may be temporary. */
     private boolean credentialsHaveWorked;
     /** What the task has thrown in this term, unless that was its notification. Only the campaign's thread uses it. */
@@ -124,6 +127,12 @@ public final class Election implements AutoCloseable {
         return Thread.currentThread() == thread;
     }
 
+    /** Returns how long the current acquire has lasted, or 0 if there is none. */
+    long waitTime() {
+        Stopwatch current = waiting;
+        return current == null ? 0 : current.elapsed();
+    }
+
     boolean hasEnded() {
         return ended.getCount() == 0;
     }
@@ -185,6 +194,7 @@ public final class Election implements AutoCloseable {
     private @Nullable Hold acquire() throws InterruptedException {
         Handoff handoff = new Handoff();
         try {
+            waiting = new Stopwatch(sema.session());
             return lock.acquire(Timeouts.NEVER, handoff);
         } catch (ClientClosedException | InvalidRequestException | DeniedException e) {
             throw e;
@@ -195,6 +205,8 @@ public final class Election implements AutoCloseable {
             }
             Log.warn(describe("retrying: " + e.getMessage()));
             return null;
+        } finally {
+            waiting = null;
         }
     }
 

@@ -11,7 +11,7 @@ enum ElectionRole {
     /** Keeps a {@link ShardWorker} in its group. */
     MEMBER("worker", "a worker", "the membership has failed", "the membership has ended", "the membership was lost"),
     /** Runs the work of one shard. */
-    SHARD("shard", "a shard's worker", "the work has failed", "the work has ended", "the work must stop");
+    SHARD("shard", "a shard's worker", "the work has failed", "the work has ended", "lock lost");
 
     final String subject;
     /** See {@link Hold#managedBy}. */

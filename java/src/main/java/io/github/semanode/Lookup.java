@@ -24,7 +24,7 @@ final class Lookup implements Watchdog.Dependent {
     private Page page;
 
     // The loop writes these before it completes the handoff.
-    private final List<LockState.Holder> holders = new ArrayList<>();
+    private final List<Info> holders = new ArrayList<>();
     private int waiting;
 
     /** A stale lookup reads the local state of one node, which may be out of date. */
@@ -39,7 +39,13 @@ final class Lookup implements Watchdog.Dependent {
 
     /** Runs the lookup, and waits for its result on the caller's thread. */
     LockState run() throws InterruptedException {
-        if (!session.loop().submit(this::begin)) {
+        List<Info> infos = readHolders(Timeouts.RESPONSE);
+        return new LockState(infos.stream().map(Lookup::holder).toList(), waiting);
+    }
+
+    /** Is like {@link #run}, but has its own timeout, and returns all fields of the holders that have not expired. */
+    List<Info> readHolders(long timeout) throws InterruptedException {
+        if (!session.loop().submit(() -> begin(timeout))) {
             throw session.watchdog().isClosing() ? closed() : session.watchdog().rejection(name);
         }
         try {
@@ -52,7 +58,7 @@ final class Lookup implements Watchdog.Dependent {
             session.watchdog().remove(this);
         }
         handoff.throwIfFailed();
-        return new LockState(holders, waiting);
+        return holders;
     }
 
     @Override
@@ -64,12 +70,12 @@ final class Lookup implements Watchdog.Dependent {
         finish(closed());
     }
 
-    private void begin() {
+    private void begin(long timeout) {
         if (!session.add(this)) {
             failBecauseClientCloses();
             return;
         }
-        limit.set(session.loop().now() + Timeouts.RESPONSE, this::giveUp);
+        limit.set(session.loop().now() + timeout, this::giveUp);
         page.start();
     }
 
@@ -81,7 +87,7 @@ final class Lookup implements Watchdog.Dependent {
         if (nodeListsNoHolders) { // its version has only mutexes
             infos = List.of(response.getInfo());
         }
-        infos.stream().filter(info -> !info.getExpired()).map(Lookup::holder).forEach(holders::add);
+        infos.stream().filter(info -> !info.getExpired()).forEach(holders::add);
         boolean mayHaveMore = response.getTruncated() || infos.size() == PAGE_SIZE;
         if (!mayHaveMore || infos.isEmpty()) {
             finish(null);

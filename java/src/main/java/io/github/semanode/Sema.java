@@ -27,6 +27,7 @@ public final class Sema implements AutoCloseable {
     private final ThreadHolds threadHolds = new ThreadHolds();
     private final PublisherWarning publisherWarning = new PublisherWarning();
     private final Set<Election> elections = ConcurrentHashMap.newKeySet();
+    private final Set<ShardWorker> workers = ConcurrentHashMap.newKeySet();
 
     private Sema(Sessions sessions, String owner) {
         this.sessions = sessions;
@@ -91,6 +92,7 @@ public final class Sema implements AutoCloseable {
      */
     @Override
     public void close() {
+        workers.forEach(ShardWorker::stop); // one that has not joined its group yet has no election
         elections.forEach(Election::stop);
         Session session = sessions.close();
         boolean wouldWaitForItself =
@@ -124,6 +126,10 @@ public final class Sema implements AutoCloseable {
 
     Set<Election> elections() {
         return elections;
+    }
+
+    Set<ShardWorker> workers() {
+        return workers;
     }
 
     /** The settings of a client. One that is not set comes from its {@code SEMANODE_} variable. */

@@ -184,14 +184,20 @@ record Settings(
         }
     }
 
-    /** Avoids {@link InetAddress#getLocalHost}, which resolves the name and can block for seconds or fail. */
     private static String defaultOwner(Variables variables) {
-        long pid = ProcessHandle.current().pid();
+        return owner(hostName(variables), ProcessHandle.current().pid());
+    }
+
+    /**
+     * Returns the host name, which is empty if it is unknown. On Linux, it is that of gethostname(2). It avoids {@link
+     * InetAddress#getLocalHost}, which resolves the name and can block for seconds or fail.
+     */
+    static String hostName(Variables variables) {
         try {
-            return owner(Files.readString(KERNEL_HOST_NAME), pid);
+            return Files.readString(KERNEL_HOST_NAME).stripTrailing();
         } catch (IOException notLinux) {
             String unixName = Objects.requireNonNullElse(variables.text("HOSTNAME"), "");
-            return owner(Objects.requireNonNullElse(variables.text("COMPUTERNAME"), unixName), pid);
+            return Objects.requireNonNullElse(variables.text("COMPUTERNAME"), unixName);
         }
     }
 }

@@ -3,6 +3,7 @@ package io.github.semanode;
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
 import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
@@ -21,6 +22,8 @@ public final class ShardWorker implements AutoCloseable {
     private record Campaign(String lockName, ShardWork work, Election election) {}
 
     private static final long STUCK_CHECKS_PER_TTL = 10;
+    /** How many TTLs a worker waits for a shard before it warns. A holder's crash explains only one. */
+    private static final long PATIENCE_TTLS = 3;
 
     private final Sema sema;
     private final LockOptions options;
@@ -40,6 +43,8 @@ public final class ShardWorker implements AutoCloseable {
 
     /** The earliest time of the next warning about a read. Only the worker's thread uses it. */
     private long nextReadWarning = System.nanoTime();
+    /** The time since a long wait was last examined. Only the worker's thread uses it. */
+    private @Nullable Stopwatch sinceLongWait;
 
     private ShardWorker(Sema sema, LockOptions options, Shards shards, NamedLock.ShardTask task) {
         this.sema = sema;
@@ -94,10 +99,12 @@ public final class ShardWorker implements AutoCloseable {
 
     private void run() {
         try {
+            sema.workers().add(this);
             sema.session()
                     .threads()
                     .newThreadForCaller("sema-spread-check", this::warnOfStuckWork)
                     .start();
+            group.awaitCrashedMembers(event -> Log.warn(describe(event)));
             join();
             while (!closed) {
                 group.awaitRound();
@@ -112,6 +119,7 @@ public final class ShardWorker implements AutoCloseable {
                 elections().forEach(Election::awaitEnd);
             } finally {
                 ended.countDown(); // even if the heap is full
+                sema.workers().remove(this);
             }
         }
     }
@@ -126,6 +134,7 @@ public final class ShardWorker implements AutoCloseable {
         group.share().forEach(this::campaignFor);
         try {
             handOver();
+            warnOfLongWaits();
         } catch (SemaException e) {
             readFailed(e);
         }
@@ -133,7 +142,7 @@ public final class ShardWorker implements AutoCloseable {
 
     private synchronized void join() {
         if (!closed) {
-            membership = group.join(this::end); // closing the client ends this election, and so the worker
+            membership = group.join(this::end);
         }
     }
 
@@ -167,6 +176,32 @@ public final class ShardWorker implements AutoCloseable {
             if (hasSuccessor) {
                 campaign.election.stop();
             }
+        }
+    }
+
+    /** Reports the shards of the share that their holders do not hand over, at most once per period of patience. */
+    private void warnOfLongWaits() throws InterruptedException {
+        long patience = Timeouts.deadline(options.atLeast(), PATIENCE_TTLS * Math.max(options.ttl(), Timeouts.SECOND));
+        if (sinceLongWait != null && sinceLongWait.elapsed() < patience) {
+            return;
+        }
+        List<Campaign> late = campaigns.entrySet().stream()
+                .filter(entry -> group.share().contains(entry.getKey()))
+                .map(Map.Entry::getValue)
+                .filter(campaign -> campaign.election.waitTime() >= patience)
+                .sorted(Comparator.comparing(Campaign::lockName))
+                .toList();
+        if (late.isEmpty()) {
+            return;
+        }
+        sinceLongWait = new Stopwatch(sema.session());
+        Campaign example = late.get(0);
+        List<LockState.Holder> holders = sema.get(example.lockName).holders();
+        boolean isStillWaiting = example.election.waitTime() >= patience; // or this worker may be the holder
+        if (isStillWaiting && !holders.isEmpty()) {
+            String holder = Text.quote(holders.get(0).owner());
+            Log.warn(describe("still waiting for " + late.size() + " of its shards, such as "
+                    + Text.quote(example.lockName) + ", whose holder " + holder + " has another list or hangs"));
         }
     }
 
@@ -222,7 +257,7 @@ public final class ShardWorker implements AutoCloseable {
     }
 
     /** Leaves the group without waiting for the work, so that its successors can already queue. */
-    private synchronized void stop() {
+    synchronized void stop() {
         if (!closed) {
             closed = true;
             elections().forEach(Election::stop);

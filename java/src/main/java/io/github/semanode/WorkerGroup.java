@@ -21,6 +21,7 @@ final class WorkerGroup {
     private final Shards shards;
     private final String name;
     private final LockOptions options;
+    private final @Nullable ProcessTag process = ProcessTag.current();
     private final Semaphore joined = new Semaphore(0);
     private volatile @Nullable Hold latestMembership;
 
@@ -38,8 +39,16 @@ final class WorkerGroup {
         String key = HexFormat.of().toHexDigits(Entropy.ofSystem().draw());
         Claim own = Claim.exclusive(checkName(shards.workerName(key), shardOptions.name()));
         Claim permit = new Claim(name, MAX_WORKERS, 1, false); // its name is the shorter one
-        String owner = Shards.memberOwner(shardOptions.owner(), key);
+        String tag = process == null ? "" : process.format();
+        String owner = Shards.memberOwner(shardOptions.owner(), key + tag);
         this.options = LockOptions.defaults(List.of(own, permit), owner).withTtl(shardOptions.ttl());
+    }
+
+    /** Waits before the first join if this process seems to be in a crash loop; see {@link RestartDelay}. */
+    void awaitCrashedMembers(Consumer<String> warn) throws InterruptedException {
+        if (process != null) {
+            new RestartDelay(sema.session(), name, process, options.ttl()).await(warn);
+        }
     }
 
     /** Starts the campaign that keeps the worker in the group. */

@@ -60,7 +60,7 @@ class SpreadRoundsTest extends VirtualTimeFixture {
     @Test
     void workerWaitsForOneOfAHundredPermitsOfItsGroup() {
         feeds.spread(ONE, calls);
-        FakeCall membership = next(WAIT);
+        FakeCall membership = nextJoin();
         Terms terms = membership.request().getWait().getTerms();
         assertThat(terms.getExtra().getAlsoList())
                 .extracting(Part::getName, Part::getPermits)
@@ -181,12 +181,19 @@ class SpreadRoundsTest extends VirtualTimeFixture {
 
     private ShardWorker join(NamedLock options, NamedLock.ShardTask task) {
         ShardWorker worker = options.spread(ONE, task);
-        FakeCall membership = next(WAIT);
+        FakeCall membership = nextJoin();
         member = membership.request().getWait().getOwner();
         Sharing.Builder sharing =
                 Sharing.newBuilder().setTerms(membership.request().getWait().getTerms());
         membership.grant(info -> info.setSharing(sharing));
         return worker;
+    }
+
+    private FakeCall nextJoin() {
+        if (ProcessTag.current() != null) {
+            nextRead(false).describe(group());
+        }
+        return next(WAIT);
     }
 
     private Hold startWork(NamedLock options, ShardCalls task) {

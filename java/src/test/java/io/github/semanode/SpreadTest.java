@@ -98,7 +98,7 @@ class SpreadTest {
         clock.skip(sema, TTL.dividedBy(2));
         assertThat(hold.isHeld()).as("held in the wind-down").isFalse();
         Await.until("the work runs again", () -> first.started().size() == 2);
-        assertThat(warnings.await()).anyMatch(message -> message.contains("the work must stop"));
+        assertThat(warnings.await()).anyMatch(message -> message.contains("\": lock lost: "));
         assertThat(warnings.messages()).noneMatch(message -> message.contains("membership"));
     }
 
