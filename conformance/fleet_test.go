@@ -80,21 +80,24 @@ func (f *fleet) probe() {
 	}
 }
 
-// add starts a worker. All workers have the same owner, which must not matter.
+// add starts a worker. All such workers have the same owner, which must not matter.
 func (f *fleet) add(config driver.Config, shards []string) {
-	w := &shardWorker{
-		id: f.uniqueID(config.Name), config: config, driver: f.startDriverWith(config), shards: shards,
-		calls: map[string]*shardCall{},
-	}
+	f.start(&shardWorker{config: config, driver: f.startDriverWith(config), shards: shards}, "poller", spreadTTL)
+}
+
+// start sends a worker its command, and records its calls.
+func (f *fleet) start(w *shardWorker, owner string, ttl time.Duration) *shardWorker {
+	w.id = f.uniqueID(w.config.Name)
+	w.calls = map[string]*shardCall{}
 	cmd := protocol.Command{
 		Op:       protocol.OpSpread,
 		ID:       w.id,
 		Client:   f.open(w.driver, f.cluster.Endpoints()).id,
 		Name:     spreadName,
-		Owner:    "poller",
-		TTL:      protocol.ToMicros(spreadTTL),
+		Owner:    owner,
+		TTL:      protocol.ToMicros(ttl),
 		WindDown: protocol.ToMicros(spreadWindDown),
-		Shards:   shards,
+		Shards:   w.shards,
 	}
 	f.must(w.driver.Acquire(cmd, func(event protocol.Event) { f.record(w, event) }))
 
@@ -102,6 +105,7 @@ func (f *fleet) add(config driver.Config, shards []string) {
 	defer f.stateMu.Unlock()
 	w.isLive = true
 	f.workers = append(f.workers, w)
+	return w
 }
 
 func (f *fleet) record(w *shardWorker, event protocol.Event) {
@@ -309,15 +313,13 @@ func (f *fleet) failUnlessStalled(at protocol.Micros, failure string) {
 	f.excuses[failure] = f.stalls.excuse(stall.Before(at, spreadTTL), failure)
 }
 
-// skipIfExcused skips the test if a stall has excused a failure.
-func (f *fleet) skipIfExcused() {
+// endIfExcused ends the scenario as not judged if a stall has excused a failure.
+func (f *fleet) endIfExcused() {
 	f.stateMu.Lock()
 	defer f.stateMu.Unlock()
 	var excuses []error
 	for _, failure := range slices.Sorted(maps.Keys(f.excuses)) {
 		excuses = append(excuses, f.excuses[failure])
 	}
-	if len(excuses) > 0 {
-		skipNotJudged(f.t, excuses...)
-	}
+	f.must(errors.Join(excuses...))
 }

@@ -4,6 +4,7 @@ package conformance
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"testing"
@@ -25,10 +26,9 @@ func testSpread(t *testing.T, semanode string, drivers []driver.Config) {
 		t.Skipf("not applicable: no driver has the feature %q (see README.md)", protocol.FeatureSpread)
 	}
 
-	var f *fleet
 	err := s.try(func() {
 		s.startCluster(scenario{target: nodes.Leader}) // so every client uses the target
-		f = s.newFleet()
+		f := s.newFleet()
 		shards := shardList(13)
 		for _, config := range configs {
 			f.add(config, shards)
@@ -45,11 +45,14 @@ func testSpread(t *testing.T, semanode string, drivers []driver.Config) {
 		f.replaceAll(shardList(18), f.awaitCovered)
 		f.awaitEven("a change of the list")
 		f.terminateAll()
+		f.endIfExcused()
 	})
-	if err != nil {
-		t.Fatal(err)
+	if errors.Is(err, errNotJudged) {
+		skipNotJudged(t, err)
 	}
-	f.skipIfExcused()
+	if err != nil {
+		t.Error(err)
+	}
 }
 
 // selectWorkers returns the drivers that can spread shards, in random order. A single driver is returned twice.

@@ -88,6 +88,8 @@ var scenarios = []scenario{
 	{name: "NoListener", run: noListener},
 	{name: "MissingTLSSettings", run: missingTLSSettings},
 
+	{name: "DifferentLists", run: differentLists, requires: features{protocol.FeatureSpread}},
+	{name: "CrashLoop", run: crashLoop, requires: features{protocol.FeatureSpread}},
 	{name: "CleanupAfterMove", run: cleanupAfterMove(protocol.BlockGraceful), requires: workerCleanup},
 	{name: "CleanupOfLostShard", run: cleanupAfterLoss(protocol.OpSpread), requires: workerCleanup},
 	{name: "CleanupOfLostTerm", run: cleanupAfterLoss(protocol.OpCampaign), requires: leaderCleanup},

@@ -24,10 +24,8 @@ var errNotJudged = errors.New("not judged")
 
 // skipNotJudged skips a scenario whose failures stalls have excused. It prints to standard output, because the log of a
 // skipped test is hidden without -v.
-func skipNotJudged(t *testing.T, excuses ...error) {
-	for _, excuse := range excuses {
-		fmt.Printf("%s: %v\n", t.Name(), excuse)
-	}
+func skipNotJudged(t *testing.T, err error) {
+	fmt.Printf("%s: %v\n", t.Name(), err)
 	t.SkipNow()
 }
 
