@@ -5,6 +5,7 @@ Exclusion depends only on the shards' locks, so workers that disagree on the gro
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import os
 from collections.abc import Awaitable, Callable, Iterable, Iterator
@@ -12,8 +13,9 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from semanode import _arguments, _assignment, _validation
+from semanode import _arguments, _assignment, _process_tag, _restart, _validation
 from semanode._backend import Backend, validate_text
+from semanode._blocked_loop import warn_while_blocked
 from semanode._errors import Denied, InvalidRequest
 from semanode._group import GroupView
 from semanode._leases._deadline import Deadline
@@ -51,7 +53,11 @@ class ShardWorker(Lifecycle):
         """By shard. A runner that was stopped stays here until its work has returned and its lock is released."""
         self._errors: list[BaseException] = []
         """The first one has ended the worker. Any thread may append to it."""
-        self._next_warning = Deadline.after(0)
+        self._next_read_warning = Deadline.after(0)
+        self._next_wait_warning = Deadline.after(0)
+        wait_for_handover = _timeouts.SHARD_PATIENCE_TTLS * max(self._ttl, _timeouts.SPREAD_INTERVAL)
+        self._patience = request.terms.at_least.total_seconds() + wait_for_handover
+        """How long the worker waits for a shard before it warns, and the time between two such warnings."""
 
     def __repr__(self) -> str:
         return f"<ShardWorker {self._name!r}>"
@@ -59,21 +65,32 @@ class ShardWorker(Lifecycle):
     # The loop. The I/O thread does the reads, but only the worker's own thread or task can start an election.
 
     def _run(self) -> None:
-        self._join()
+        for step in self._join():
+            step.wait()
         while not self._is_over():
             for step in self._round():
                 step.wait()
             self._closed.wait(_timeouts.SPREAD_INTERVAL)
 
     async def _run_async(self) -> None:
-        self._join()
+        watcher = Job(partial(warn_while_blocked, asyncio.get_running_loop(), self._name, self._ttl)).start()
+        self._closed.subscribe(watcher.cancel)
+        for step in self._join():
+            await step
         while not self._is_over():
             for step in self._round():
                 await step
             await self._pause(_timeouts.SPREAD_INTERVAL)
 
-    def _join(self) -> None:
-        self._membership = Membership(self._as_parent, self._shards, _new_key())
+    def _join(self) -> Iterator[Job[None]]:
+        """Start the membership, after the delay for a crash loop. The caller must wait for each job."""
+        tag = _process_tag.own()
+        if tag:
+            group = _assignment.group_name(self._name, self._shards)
+            yield from self._read(partial(_restart.wait_for_crashed, self._backend, self._name, group, tag, self._ttl))
+        if self._is_over():
+            return
+        self._membership = Membership(self._as_parent, self._shards, _new_key(), tag)
         self._membership.ended.subscribe(self._stop)  # the program may cancel its task
         self._membership.launch()
 
@@ -82,6 +99,9 @@ class ShardWorker(Lifecycle):
         yield from self._read(self._follow_group)
         self._start_runners()
         yield from self._read(self._hand_over)
+        if self._next_wait_warning.passed() and (names := self._late_locks()):
+            self._next_wait_warning = Deadline.after(self._patience)
+            yield from self._read(partial(self._warn_of_long_wait, names))
 
     def _read(self, step: Callable[[], Awaitable[None]]) -> Iterator[Job[None]]:
         job = Job(step).start()
@@ -95,8 +115,8 @@ class ShardWorker(Lifecycle):
         except Exception as error:
             if isinstance(error, (InvalidRequest, Denied)) or job.loop.failed.done:
                 raise  # the other workers would otherwise count on this one forever
-            if self._next_warning.passed():
-                self._next_warning = Deadline.after(self._ttl)
+            if self._next_read_warning.passed():
+                self._next_read_warning = Deadline.after(self._ttl)
                 _log.log(logging.WARNING, "worker %r: a read failed, keeping the current shards: %s", self._name, error)
 
     @property
@@ -140,6 +160,19 @@ class ShardWorker(Lifecycle):
             lock = await self._backend.get(runner.name, 0)
             if lock.waiting:
                 runner.give_up()
+
+    def _late_locks(self) -> list[str]:
+        """Return the locks of the share for which the worker has waited longer than a crash can explain."""
+        share = self._share
+        runners = [runner for shard, runner in self._runners.items() if shard in share]
+        return sorted(runner.name for runner in runners if runner.waiting_time() >= self._patience)
+
+    async def _warn_of_long_wait(self, names: list[str]) -> None:
+        lock = await self._backend.get(names[0], 0)
+        if not lock.holders:  # the acquire fails for another reason, which has its own warning
+            return
+        text = "worker %r: still waiting for %d of its shards, such as %r, whose holder %s has another list or hangs"
+        _log.log(logging.WARNING, text, self._name, len(names), names[0], lock.holders[0].owner)
 
     # The end.
 

@@ -39,6 +39,4 @@ WORKER = Wording(
     lost="its membership in the group was lost",
     dismissed="the worker was closed",
 )
-SHARD = replace(
-    WORKER, subject="shard", lost="its lock was lost", dismissed="the shard moved, or its worker was closed"
-)
+SHARD = replace(WORKER, subject="shard", lost="lock lost", dismissed="the shard moved, or its worker was closed")

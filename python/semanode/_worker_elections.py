@@ -16,6 +16,7 @@ from semanode._errors import Unauthenticated
 from semanode._group import MAX_WORKERS, GroupView
 from semanode._lock import Lock, Options, Template
 from semanode._model import Part, Terms
+from semanode._process_tag import ProcessTag
 from semanode._runtime import _clock, _log
 from semanode._runtime._io_thread import Job
 from semanode._runtime._promise import Promise
@@ -65,11 +66,11 @@ class Membership(WorkerElection):
 
     _wording = WORKER
 
-    def __init__(self, parent: Parent, shards: Collection[str], key: str) -> None:
+    def __init__(self, parent: Parent, shards: Collection[str], key: str, tag: ProcessTag | None) -> None:
         request = parent.template.options.request
         group = Part(_assignment.group_name(request.name, shards), permits=MAX_WORKERS)
         name = _assignment.worker_name(request.name, key)
-        member = _assignment.member_owner(parent.template.owner(), key)
+        member = _assignment.member_owner(parent.template.owner(), f"{key}{tag}" if tag else key)
         self._request = Request(name, member, request.ttl, Terms(also=(group,)))
         super().__init__(parent, Options(self._request), self._stay_async if parent.is_async else self._stay)
         self._name = request.name
@@ -96,11 +97,20 @@ class ShardRunner(WorkerElection):
         super().__init__(parent, replace(options, request=request), self._call_async if parent.is_async else self._call)
         self._work = partial(work, shard)
         self._ttl = request.ttl.total_seconds()
+        self._requested_at = 0.0
+        """When the latest term began to wait, as a time of `_clock.monotonic`."""
 
     @property
     def name(self) -> str:
         """The name of the shard's lock."""
         return self._name
+
+    def waiting_time(self) -> float:
+        """Return for how many seconds the current acquire has waited, or 0 if there is none."""
+        term = self._term
+        if term is None or term.lease.acquired.done:
+            return 0
+        return _clock.monotonic() - self._requested_at
 
     def give_up(self) -> None:
         """Stop from the I/O thread. Asynchronous work stops in its loop, so it is cancelled before it sees `lost`."""
@@ -109,6 +119,10 @@ class ShardRunner(WorkerElection):
             return
         with suppress(RuntimeError):  # the loop is closed
             self._task.get_loop().call_soon_threadsafe(self._stop)
+
+    def _new_term(self) -> Term:
+        self._requested_at = _clock.monotonic()  # set first, because another thread reads it after the term
+        return super()._new_term()
 
     def _is_permanent(self, error: Exception) -> bool:
         """The membership has proved the credentials, so they may be in the middle of a rotation."""

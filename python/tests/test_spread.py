@@ -6,21 +6,28 @@ import asyncio
 import itertools
 import json
 import logging
+import os
+import socket
+import statistics
 import sys
 import threading
 from collections import Counter
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from support import PATIENCE, eventually, output_of
 from test_environments import PATCHES
-from virtual import in_virtual_time, now
+from virtual import NEVER, FakeNode, connected, in_virtual_time, now, success
 
 import semanode
-from semanode import _assignment, _group
+from semanode import _assignment, _group, _process_tag
+from semanode._blocked_loop import warn_while_blocked
 from semanode._fake._memory import Memory
+from semanode._process_tag import ProcessTag
 from semanode._runtime import _log, _timeouts
 from semanode.testing import FakeCluster
 
@@ -29,6 +36,8 @@ SHARDS = [str(number) for number in range(12)]
 TTL = 10
 SETTLE = 5
 """Seconds after which a join or a close has taken effect."""
+NO_PROCESS = 999_999_999
+"""A process ID above the limit of every system."""
 
 
 @pytest.mark.parametrize("case", VECTOR["assignments"], ids=lambda case: case["name"])
@@ -43,6 +52,38 @@ def test_assignment_matches_shared_cases(client, case):
 def test_member_owners_match_shared_cases():
     for case in VECTOR["members"]:
         assert _assignment.member_owner(case["owner"], case["key"]) == case["member"]
+
+
+@pytest.mark.parametrize("case", VECTOR["processes"], ids=lambda case: case["owner"])
+def test_process_tags_match_shared_cases(case):
+    tag = _process_tag.parse(case["owner"])
+    if case["host"] is None:
+        assert tag is None
+    else:
+        assert tag == ProcessTag(int(case["host"], 16), case["pid"], int(case["nonce"], 16))
+        assert case["owner"].endswith(str(tag))
+
+
+@pytest.mark.parametrize("case", VECTOR["hosts"], ids=lambda case: case["name"])
+def test_host_checksums_match_shared_cases(case, monkeypatch):
+    monkeypatch.setattr(socket, "gethostname", lambda: case["name"])
+    monkeypatch.setattr(_process_tag, "_own", {})
+    assert str(_process_tag.own()).startswith(f"@{case['checksum']}.{os.getpid()}.")
+
+
+@pytest.mark.parametrize("error", [PermissionError(), RuntimeError("rejected by an audit hook")])
+def test_process_exists_if_the_check_fails(error, monkeypatch):
+    monkeypatch.setattr(os, "kill", Mock(side_effect=error))
+    assert not ProcessTag(1, 2, 3).has_outlived(ProcessTag(1, NO_PROCESS, 3))
+
+
+@pytest.mark.parametrize(("platform", "calls"), [("linux", [((NO_PROCESS, 0),)]), ("win32", [])])
+def test_check_of_a_process_delivers_no_signal(platform, calls, monkeypatch):
+    monkeypatch.setattr(_process_tag, "sys", SimpleNamespace(platform=platform))
+    monkeypatch.setattr(os, "kill", Mock())
+    assert not ProcessTag(1, 2, 3).has_outlived(ProcessTag(1, NO_PROCESS, 3))
+    assert ProcessTag(1, 2, 3).has_outlived(ProcessTag(1, 2, 4))
+    assert os.kill.call_args_list == calls
 
 
 @pytest.mark.parametrize(
@@ -127,13 +168,13 @@ def failing(*operations, part="", kind=semanode.Unavailable):
 class Replica:
     """A worker whose work runs until it is notified, and then until `may_return` is set."""
 
-    def __init__(self, memory, shards=SHARDS, **options):
+    def __init__(self, memory, shards=SHARDS, ttl=TTL, **options):
         self.link = Link(memory)
         self.running = Counter()
         self.starts = []
         self.may_return = asyncio.Event()
         self.may_return.set()
-        self.worker = semanode.Client(backend=self.link).spread("a", shards, self.work, ttl=TTL, **options).start()
+        self.worker = semanode.Client(backend=self.link).spread("a", shards, self.work, ttl=ttl, **options).start()
 
     async def work(self, shard, lock):
         self.starts.append((now(), shard))
@@ -333,7 +374,7 @@ async def test_wind_down_and_on_lost_apply_to_the_shards_only(memory, warnings):
     replica.link.fault = failing("renew", "acquire")
     last_renewal = {part: replica.link.times("renew", part)[-1] for part in ("/shards/", "/workers/")}
     await asyncio.sleep(TTL)
-    [shard_lost] = times_of(warnings, "shard 'a/shards/x': its lock was lost")
+    [shard_lost] = times_of(warnings, "shard 'a/shards/x': lock lost: ")
     [membership_lost] = times_of(warnings, "its membership in the group was lost")
     assert 5 < shard_lost - last_renewal["/shards/"] <= TTL - 4
     assert 9 < membership_lost - last_renewal["/workers/"] <= TTL
@@ -344,7 +385,8 @@ async def test_wind_down_and_on_lost_apply_to_the_shards_only(memory, warnings):
 async def test_idle_worker_makes_one_linearizable_read_per_ttl(memory):
     [replica] = await settled(memory(), 1)
     await asyncio.sleep(5 * TTL)
-    linearizable, stale = replica.link.times("get", ""), replica.link.times("stale", "")
+    _before_join, *linearizable = replica.link.times("get", "")
+    stale = replica.link.times("stale", "")
     joined = replica.link.times("acquire", "/workers/")[-1] + WRITE_TIME
     assert round(linearizable[0] - joined, 3) == 1 and linearizable[0] < stale[0]
     assert len(linearizable) == 6 and gaps(linearizable) == {TTL}
@@ -405,6 +447,219 @@ async def test_rejected_credentials_end_only_a_worker_that_has_not_joined(memory
     member.link.fault = failing()
     await asyncio.sleep(SETTLE)
     assert sizes(member) == [12]
+
+
+# Restarts after a crash.
+
+CRASHED = "worker 'a': a worker on this host seems to have crashed soon after its start, joining after its TTL: "
+needs_signal_0 = pytest.mark.skipif(sys.platform == "win32", reason="Windows detects only a repeated process ID")
+
+
+def earlier_process(**changes):
+    """Return the tag of an earlier process with this one's host and ID, as in a container."""
+    own = _process_tag.own()
+    return replace(own, nonce=own.nonce ^ 1, **changes)
+
+
+class SilentMember:
+    """A member of the group that renews only when the test does so."""
+
+    def __init__(self, cluster, tag, ttl=TTL):
+        self.owner = f"old#key{tag}"
+        self._client = semanode.Client(backend=cluster)
+        self._lock = self._client.lock(_assignment.group_name("a", SHARDS), owner=self.owner, ttl=ttl, permits=100)
+
+    async def join(self):
+        await self._lock.acquire_async()
+        self._token = (await self._lock.detach_async()).token
+        return self
+
+    async def renew_after(self, seconds):
+        await asyncio.sleep(seconds)
+        await self._client.touch_token(self._lock.name, self._token)
+
+
+async def join_delay(replica):
+    """Return the rounded seconds from now until the replica's first request to join."""
+    start = now()
+    while not (times := replica.link.times("acquire", "/workers/")):
+        await asyncio.sleep(0.1)
+    return round(times[0] - start)
+
+
+@pytest.mark.parametrize(
+    ("tag", "waits"),
+    [
+        pytest.param(earlier_process, True, id="same PID"),
+        pytest.param(lambda: earlier_process(pid=NO_PROCESS), True, id="ended process", marks=needs_signal_0),
+        pytest.param(lambda: earlier_process(pid=os.getppid()), False, id="running process"),
+        pytest.param(lambda: earlier_process(host=_process_tag.own().host ^ 1), False, id="other host"),
+        pytest.param(_process_tag.own, False, id="this process"),
+        pytest.param(lambda: "", False, id="older client"),
+    ],
+)
+@in_virtual_time
+async def test_restart_waits_only_for_a_member_that_crashed_on_its_host(memory, warnings, tag, waits):
+    cluster = memory()
+    await settled(cluster, 1)
+    member = await SilentMember(cluster, tag()).join()
+    await asyncio.sleep(3.5)
+    assert await join_delay(Replica(cluster)) == (7 if waits else 0)
+    assert [text for _, text in warnings] == ([CRASHED + member.owner] if waits else [])
+
+
+@pytest.mark.parametrize("reason", ["long life", "expired", "no other member", "no host name"])
+@in_virtual_time
+async def test_restart_joins_at_once(memory, warnings, monkeypatch, reason):
+    cluster = memory()
+    if reason != "no other member":
+        await settled(cluster, 1)
+    member = await SilentMember(cluster, earlier_process()).join()
+    if reason == "long life":
+        await member.renew_after(0.6 * TTL)
+        await member.renew_after(0.6 * TTL)
+    elif reason == "expired":
+        await asyncio.sleep(TTL + 1)
+    elif reason == "no host name":
+        monkeypatch.setattr(socket, "gethostname", lambda: "")
+        monkeypatch.setattr(_process_tag, "_own", {})
+    assert await join_delay(Replica(cluster)) == 0
+    assert not warnings
+
+
+@pytest.mark.parametrize(
+    ("event", "delay"), [("none", TTL - 2), ("renewal", 1), ("last other leaves", 1), ("failed read", 1)]
+)
+@in_virtual_time
+async def test_wait_for_a_crashed_member_ends(memory, event, delay):
+    cluster = memory()
+    [healthy] = await settled(cluster, 1)
+    member = await SilentMember(cluster, earlier_process(), ttl=10 * TTL).join()
+    replica = Replica(cluster)
+    await asyncio.sleep(2.25)
+    if event == "renewal":
+        await member.renew_after(0)
+    elif event == "last other leaves":
+        await healthy.worker.close()
+    elif event == "failed read":
+        replica.link.fault = failing("get")
+    assert await join_delay(replica) == delay
+
+
+@in_virtual_time
+async def test_close_ends_the_wait_for_a_crashed_member_at_once(memory):
+    cluster = memory()
+    await settled(cluster, 1)
+    await SilentMember(cluster, earlier_process()).join()
+    replica = Replica(cluster)
+    await asyncio.sleep(2.5)
+    start = now()
+    await replica.worker.close()
+    await replica.worker.wait_async()
+    assert now() == start and not replica.link.times("acquire", "")
+
+
+@in_virtual_time
+async def test_crash_loop_costs_about_one_share(memory):
+    cluster = memory()
+    healthy = await settled(cluster, 3)
+    served = []
+    end = now() + 5 * TTL
+    while now() < end:
+        _process_tag._own.clear()  # the next worker gets another nonce, as in a new process
+        replica = Replica(cluster)
+        while not replica.running:
+            await asyncio.sleep(0.5)
+            served.append(sum(len(other.running) for other in healthy))
+        replica.link.fault = failing("acquire", "undo", "renew", "release", "get", "stale")
+    assert statistics.mean(served) >= 0.7 * len(SHARDS)
+
+
+@in_virtual_time
+async def test_blocked_read_delays_the_join_only_briefly(memory):
+    replica = Replica(memory())
+    replica.link.fault = lambda operation, name: FROZEN if operation == "get" else None
+    assert await join_delay(replica) == _timeouts.RESTART_READ_TIME
+
+
+@in_virtual_time
+async def test_outage_at_the_start_is_reported_in_time(warnings):
+    async def work(shard, lock):
+        pass
+
+    async with connected(FakeNode(lambda *_: success(0), handshake=NEVER)) as backend:
+        async with semanode.Client(backend=backend).spread("a", SHARDS, work):
+            await asyncio.sleep(SETTLE)
+            assert [round(at) for at, _ in warnings] == [_timeouts.FIRST_CONTACT_TIME]
+
+
+@in_virtual_time
+async def test_member_names_its_process_even_with_the_longest_owner(memory):
+    cluster = memory()
+    await settled(cluster, 1, owner="o" * 256)
+    [member] = (await cluster.get(_assignment.group_name("a", SHARDS), 0)).holders
+    assert _process_tag.parse(member.owner) == _process_tag.own()
+
+
+# Warnings of shards that do no work.
+
+
+@pytest.mark.parametrize(("ttl", "at_least", "patience"), [(TTL, 0, 3 * TTL), (TTL, 20, 50), (0.5, 0, 3)])
+@in_virtual_time
+async def test_long_wait_for_a_shard_names_its_holder(memory, warnings, ttl, at_least, patience):
+    cluster = memory()
+    await settled(cluster, 1, shards=["x", "y"], owner="old")
+    replica = Replica(cluster, ["x", "y", "z"], ttl=ttl, at_least=at_least)
+    await asyncio.sleep(3 * patience + 2.5)
+    text = "worker 'a': still waiting for 2 of its shards, such as 'a/shards/x', whose holder old has another list or hangs"
+    times = times_of(warnings, text)
+    assert len(times) == len(warnings) == 3 and gaps(times) == {patience}
+    assert round(times[0] - replica.link.times("acquire", "/shards/x")[0]) == patience
+
+
+@in_virtual_time
+async def test_long_wait_for_a_free_shard_blames_no_holder(memory, warnings):
+    replica = Replica(memory())
+    replica.link.fault = lambda operation, name: FROZEN if operation == "acquire" and "/shards/" in name else None
+    await asyncio.sleep(5 * TTL)
+    assert replica.link.times("get", "/shards/") and not warnings
+
+
+class BlockableLoop:
+    """Stands for the program's event loop, which in virtual time is also the I/O thread."""
+
+    def __init__(self):
+        self.may_run = asyncio.Event()
+        self.closed = False
+        self._tasks = []
+
+    def is_closed(self):
+        return self.closed
+
+    def call_soon_threadsafe(self, callback, *args):
+        async def call():
+            await self.may_run.wait()
+            callback(*args)
+
+        if self.closed:
+            raise RuntimeError("Event loop is closed")
+        self._tasks.append(asyncio.create_task(call()))
+
+
+@in_virtual_time
+async def test_blocked_loop_causes_a_warning_per_ttl_until_it_runs_or_closes(warnings):
+    loop = BlockableLoop()
+    watcher = asyncio.create_task(warn_while_blocked(loop, "a", TTL))
+    for blocked, running in [(0.9, 2.6), (3.7, 2.5)]:
+        loop.may_run.clear()
+        await asyncio.sleep(blocked * TTL)
+        loop.may_run.set()
+        await asyncio.sleep(running * TTL)
+    loop.may_run.clear()
+    await asyncio.sleep(0.5 * TTL)
+    loop.closed = True
+    await watcher
+    assert [round(at / TTL) for at, _ in warnings] == [5, 6, 7]
 
 
 # In real time, with threads and tasks.
@@ -526,6 +781,27 @@ def test_end_of_event_loop_stops_work_and_leaves(client, short_intervals):
 
     asyncio.run(main())
     assert not work.locks and not list(client.list())
+
+
+async def test_worker_warns_while_its_loop_is_blocked_and_stays_in_its_group(client, short_intervals, monkeypatch):
+    warned = threading.Event()
+    monkeypatch.setattr(_log, "log", lambda level, text, *args, **_: "event loop is blocked" in text and warned.set())
+    work = Work("task")
+    async with client.spread("a", ["x"], work.run, ttl=1):
+        await work.has(1)
+        assert warned.wait(PATIENCE)
+        assert len(list(client.list("a/workers/"))) == 1
+
+
+async def test_restart_waits_until_the_crashed_member_is_gone(client, work, caplog):
+    group = partial(client.lock, _assignment.group_name("a", SHARDS), permits=100)
+    async with group(owner="healthy"):
+        async with group(owner=f"old#key{earlier_process()}"):
+            worker = client.spread("a", SHARDS, work.run).start()
+            await eventually(lambda: CRASHED in caplog.text, "the worker warns")
+            assert not work.locks
+        async with worker:
+            await work.has(6)
 
 
 async def test_sys_exit_in_work_ends_the_worker(client, short_intervals, errors):
@@ -667,6 +943,20 @@ def test_forked_child_does_not_close_the_worker_of_its_parent(cluster, name):
     worker.close().result()
     """
     assert output_of(SCRIPT + script, cluster.endpoints, name) == "2 2"
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="needs fork")
+def test_forked_child_has_its_own_process_tag():
+    script = """
+    from semanode._process_tag import own
+    parent = own()
+    if not os.fork():
+        print(own().pid == os.getpid(), own().nonce != parent.nonce, own().has_outlived(parent), flush=True)
+        os._exit(0)
+    os.wait()
+    print(own() == parent)
+    """
+    assert output_of(script).split() == ["True", "True", "False", "True"]
 
 
 @pytest.mark.parametrize("library", PATCHES)

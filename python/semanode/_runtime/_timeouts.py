@@ -96,6 +96,10 @@ RESIGN_PATIENCE = 20.0
 """How long closing an election waits for the leader's work and release."""
 SPREAD_INTERVAL = 1.0
 """The time between two rounds of a shard worker, and between its join and its first read of the group."""
+SHARD_PATIENCE_TTLS = 3
+"""How many TTLs a worker waits for a shard before it warns. After the holder's crash, it waits for one."""
+RESTART_READ_TIME = SWITCH_TIME + 1
+"""How long a read of the group may delay a worker's first join. That is enough to try a second node."""
 
 # Cleanup. A caller waits for the "patience", and the work then continues in the background.
 
