@@ -91,6 +91,7 @@ async def test_loss_after_stalls_names_and_logs_them_once(warnings: Warnings, se
         with pytest.raises(semanode.LockLost, match=r"stalled for at least 19\.\d s: C calls held the GIL") as lost:
             lock.check()
     assert "tried" not in str(lost.value)
+    assert "threads competed for it" in str(lost.value)
     assert [text for _, text in warnings if "GIL" in text] == [str(lost.value)]
 
 

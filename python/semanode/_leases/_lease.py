@@ -204,8 +204,8 @@ class Lease:
         if self._stalled_for:
             return (
                 f"the lock could not be renewed in time, because the client's thread was stalled for at least "
-                f"{self._stalled_for:.1f} s: C calls held the GIL, or the process was paused. "
-                "Call check() between long calls, or use a longer TTL"
+                f"{self._stalled_for:.1f} s: C calls held the GIL, threads competed for it, or the process was paused. "
+                "Call check() between long calls, let fewer threads compute at once, or use a longer TTL"
             )
         if self._ended_by:
             return "the lock expired or was released by force"
