@@ -3,7 +3,14 @@
 import { inspect } from "node:util";
 import { monotonic } from "./clock.js";
 import type { Dispatcher } from "./dispatcher.js";
-import { DeniedError, InvalidRequestError, LockLostError, messageOf, UnauthenticatedError } from "./errors.js";
+import {
+  DeniedError,
+  InvalidRequestError,
+  LockLostError,
+  messageOf,
+  StaleTokenError,
+  UnauthenticatedError,
+} from "./errors.js";
 import type { HeldLock } from "./lock.js";
 import { type Locks, stop, type Work } from "./locks.js";
 import { enclosing, runOutsideLocks } from "./nesting.js";
@@ -218,5 +225,10 @@ function isCancellation(error: unknown): boolean {
   if (error instanceof AggregateError) return error.errors.every(isCancellation);
   const { name, cause }: Partial<Error> = Object(error);
   if (name === "AbortError" || name === "CanceledError") return true;
-  return error instanceof LockLostError || cause instanceof LockLostError;
+  return isNotification(error) || isNotification(cause);
+}
+
+/** A stale token is also a `LockLostError`, but it means that the database has rejected a write. */
+function isNotification(error: unknown): boolean {
+  return error instanceof LockLostError && !(error instanceof StaleTokenError);
 }

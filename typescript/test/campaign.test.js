@@ -69,6 +69,17 @@ for (const error of [Object.assign(new Error("canceled"), { name: "CanceledError
   });
 }
 
+const stale = new sema.StaleTokenError("stale token");
+for (const [kind, error] of Object.entries({ directly: stale, "as a cause": new Error("stale", { cause: stale }) })) {
+  scenario(`a cleanup that reports a stale token ${kind} is logged`, async ({ client, warnings }) => {
+    const election = client.campaign("leader", stopsAfter(10, error));
+    await delay(100);
+    await election.close();
+    assert.equal(warnings.length, 1);
+    assert.match(warnings[0], /function has failed: stale/);
+  });
+}
+
 scenario("each loss is logged at once and only once, even if lead ignores it", async ({ client, thread, warnings }) => {
   client.campaign("leader", () => delay(5000));
   await delay(100);
