@@ -508,6 +508,49 @@ async def test_to_thread_cleans_up_after_a_failed_step(holder):
     assert results == [(3, 1)]
 
 
+@cases(["shard move", "election close", "lock revocation"])
+async def test_to_thread_cleans_up_in_a_coroutine_that_has_stopped_a_task(holder, logged):
+    calls = []
+
+    async def shut_down(lock, consumer):
+        consumer.cancel()
+        with suppress(asyncio.CancelledError):
+            await consumer
+        await lock.to_thread(calls.append, "saved")
+
+    async def work(lock):
+        consumer = asyncio.create_task(forever())
+        try:
+            await forever()
+        finally:
+            await shut_down(lock, consumer)
+
+    await holder.start(work)
+    await holder.stop()
+    await holder.finish()
+    assert calls == ["saved"]
+    assert not logged
+
+
+async def test_to_thread_does_not_take_a_retry_for_a_cleanup(name, logged):
+    fake = FakeCluster()
+    lock = fake.client().lock(name)
+    try:
+        raise semanode.LockLost("the first try")
+    except semanode.LockLost:
+        assert await lock.acquire_async()
+        fake.revoke(name, grace=TTL)
+        with pytest.raises(semanode.LockRevoked):
+            await lock.to_thread(pytest.fail, "a step has started after the revocation")
+        try:
+            lock.check()
+        except semanode.LockLost:
+            assert await lock.to_thread(int) == 0
+        with pytest.raises(semanode.LockRevoked):
+            await lock.release_async()
+    assert not logged
+
+
 @pytest.mark.parametrize("grouped", [False, True])
 async def test_to_thread_cleans_up_after_lock_lost(grouped):
     fake = FakeCluster()

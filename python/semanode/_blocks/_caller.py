@@ -9,7 +9,7 @@ import threading
 import weakref
 from collections.abc import Callable, Sequence
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache
 from types import FrameType
 from typing import Any, NamedTuple
@@ -119,6 +119,8 @@ class Entry:
     """The work is committed, so the end of the entry logs a loss instead of raising it."""
     candidates: tuple[str, ...] = ()
     """The members of a pool, any of which the lease may come to hold."""
+    earlier_error: BaseException | None = field(default_factory=sys.exception)
+    """The error that the caller was handling when the entry began, as in a retry. It is not about this entry."""
 
     def open(self) -> None:
         """Join the entries of the lease. The caller must call `close` even if this is interrupted."""
@@ -150,6 +152,7 @@ class Entry:
         """End the entry, and report whether it was the last one of its lease. Concurrent calls may both report True."""
         self.active = False
         self.frame = None
+        self.earlier_error = None
         self.caller.thread.task_entries.pop(self, None)
         entered = _entered.get()
         if entered == (self,):

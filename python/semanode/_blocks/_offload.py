@@ -6,7 +6,7 @@ import asyncio
 import contextvars
 import logging
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from typing import Any, Generic, TypeVar
 
@@ -41,10 +41,10 @@ class WorkState:
             self.notified = True
         return self.notified
 
-    def check(self, *, cleanup: bool = False) -> None:
-        """Raise if the work must stop. A cleanup may continue while its locks are still held, unless it was notified."""
+    def check(self, *, cleanup: Container[Lease] = ()) -> None:
+        """Raise if the work must stop. Leases in `cleanup` only need to be still held, unless the work was notified."""
         for lease in self.leases:
-            may_continue = cleanup and not self.notified and lease.still_held
+            may_continue = lease in cleanup and not self.notified and lease.still_held
             if lease.lost and not may_continue:
                 self.notified = True
                 raise lease.loss()
@@ -63,9 +63,10 @@ def work_under(lease: Lease) -> WorkState | None:
     return work
 
 
-def _follows_notification(error: BaseException | None) -> bool:
-    """Report whether an error is a request to stop, or comes from a failed step in the cleanup after one."""
-    seen: set[int] = set()  # a program can link contexts in a cycle
+def _follows_notification(entry: Entry) -> bool:
+    """Report whether the caller handles a request to stop an entry, or a failed step in the cleanup after one."""
+    error = sys.exception()
+    seen = {id(entry.earlier_error)}  # a program can also link contexts in a cycle
     while error is not None and id(error) not in seen:
         seen.add(id(error))
         if isinstance(error, TimeoutError):  # its context is the cancellation that the timeout has caused
@@ -80,10 +81,12 @@ def _follows_notification(error: BaseException | None) -> bool:
     return False
 
 
-def _was_reported(lease: Lease) -> bool:
+def _was_reported(entry: Entry) -> bool:
     """Report whether the lease is lost, and the calling code has been interrupted by a cancellation or an error."""
-    was_cancelled = any(canceller.cancelled for canceller in lease.cancellers)
-    return lease.lost and (was_cancelled or sys.exception() is not None)
+    was_cancelled = any(canceller.cancelled for canceller in entry.lease.cancellers)
+    error = sys.exception()
+    has_failed = error is not None and error is not entry.earlier_error
+    return entry.lease.lost and (was_cancelled or has_failed)
 
 
 def _anyio_shield() -> AbstractContextManager[object]:
@@ -106,13 +109,18 @@ class Work(Generic[T]):
         self._result: Promise[T] = Promise()
         self._claim = _native.allocate_lock()
         """Taken by the thread, or by a task that has raised instead of waiting for it."""
-        self._is_cleanup = _follows_notification(sys.exception())
-        """The caller is in a `finally` or `except` clause. A loop that has swallowed its cancellation is not."""
-        self._may_be_cleanup = self._is_cleanup or any(map(_was_reported, self._state.leases))
+        self._cleanup: list[Lease] = []
+        """The leases whose `finally` or `except` clause the caller is in. A swallowed cancellation does not count."""
+        self._may_be_cleanup = False
         """Also true for a cleanup in a task of its own, as under `asyncio.shield`, where the exception is not visible."""
 
     async def run(self) -> T:
         """Run the function in the loop's default executor. A cancellation is raised only after it has returned."""
+        self._detect_cleanup()
+        if not self._cleanup and any(lease.lost for lease in self._state.leases):
+            # After an await has raised, Python hides the exceptions that outer coroutines handle until the next await.
+            await asyncio.sleep(0)
+            self._detect_cleanup()
         try:
             return await self._run()
         except LockLost as error:
@@ -120,6 +128,10 @@ class Work(Generic[T]):
             for lease in self._state.leases:
                 await deliver_cancellation(lease)
             raise
+
+    def _detect_cleanup(self) -> None:
+        self._cleanup = [entry.lease for entry in self._entries if _follows_notification(entry)]
+        self._may_be_cleanup = bool(self._cleanup) or any(map(_was_reported, self._entries))
 
     async def _run(self) -> T:
         self._submit()
@@ -139,7 +151,7 @@ class Work(Generic[T]):
             self._log_error()
             raise cancellation
         result = self._result.result()
-        self._state.check(cleanup=self._is_cleanup)  # the function may have returned early because of a loss
+        self._state.check(cleanup=self._cleanup)  # the function may have returned early because of a loss
         return result
 
     def _submit(self) -> None:
@@ -169,7 +181,7 @@ class Work(Generic[T]):
     def _warn_if_cancelled_cleanup(self) -> None:
         """Report a cleanup that a cancellation has skipped or interrupted after a loss."""
         lost = [lease for lease in self._state.leases if lease.lost]
-        if lost and self._is_cleanup:
+        if lost and self._cleanup:
             self._warn_of_cleanup(lost[0].loss())
 
     def _log_error(self) -> None:
@@ -192,7 +204,7 @@ class Work(Generic[T]):
             with ExitStack() as stack:
                 for entry in self._entries:
                     stack.enter_context(self._keep(entry))
-                self._state.check(cleanup=self._is_cleanup)
+                self._state.check(cleanup=self._cleanup)
                 result = self._function()
         except BaseException as error:
             self._result.reject(error)
