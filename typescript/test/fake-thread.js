@@ -32,6 +32,8 @@ export class FakeThread {
   script = [];
   acquires = [];
   releaseTimes = [];
+  /** When each alarm that has not been canceled was set, by ID. */
+  alarms = new Map();
   /** Whether leases last forever, as if they were renewed. */
   renews = false;
   /** Receives the fields of each read. It returns the response or an error, or nothing for a read that hangs. */
@@ -73,6 +75,7 @@ export class FakeThread {
   #start(id, { op, request, fields, time = RELEASE_TIME }) {
     if (op === "release" || op === "undo") this.releaseTimes.push(now());
     if (op === "acquire") this.#acquire(id, request);
+    else if (op === "alarm") this.alarms.set(id, now());
     else if (op === "call") this.#read(id, fields);
     else setTimeout(() => post(["done", true, id]), Math.round(time));
   }
@@ -95,8 +98,9 @@ export class FakeThread {
     post(["slab", buffer], ["granted", { token, parts: [request.fields], offset: byteOffset }, id]);
   }
 
-  /** Ends a read, a wait or a renewal. */
+  /** Ends a read, a wait, a renewal or an alarm. */
   #cancel(id) {
+    this.alarms.delete(id);
     if (this.#hangingReads.delete(id)) post(["failed", packError(new SemaError("canceled")), id]);
     const acquire = this.acquires.find((acquire) => acquire.id === id);
     if (!acquire) return;

@@ -114,6 +114,45 @@ describe("spread", { concurrency: true, timeout }, () => {
     await fleet.awaitShares([survivor], [4]);
   });
 
+  it("warns of a worker that crashed on this host soon after its start, and does not join", async (t) => {
+    const client = node.client();
+    const fleet = new Fleet(t, "restart");
+    const healthy = fleet.start(client, numbers(4));
+    await fleet.awaitShares([healthy], [4]);
+    const { child, exited, firstOutput } = startWorker(t, "restart", String(longTTL), "stop", ...numbers(4));
+    await firstOutput;
+    child.kill("SIGKILL");
+    await assert.rejects(exited, /SIGKILL/);
+
+    const restarted = fleet.start(client, numbers(4));
+    await eventually(t, () => hasWarned(/^worker "restart": a worker on this host seems to have crashed/));
+    assert.equal((await collect(client.list("restart/workers/"))).length, 2);
+    await restarted.close();
+    await restarted.done;
+  });
+
+  it("warns repeatedly while the event loop is blocked, and stays in its group", async (t) => {
+    const { child, exited } = startWorker(t, "blocked", "3000", "block", "a");
+    let output = "";
+    child.stderr.on("data", (text) => {
+      output += text;
+    });
+    const warning = 'SemaWarning: worker "blocked": its event loop is blocked, which stops its shards\n';
+    await eventually(t, () => output.split(warning).length > 2);
+    assert.equal((await collect(node.client().list("blocked/workers/"))).length, 1);
+    child.kill("SIGKILL");
+    await assert.rejects(exited, /SIGKILL/);
+  });
+
+  it("names the holder of a shard that a worker with another list keeps", async (t) => {
+    const fleet = new Fleet(t, "lists");
+    const old = fleet.start(node.client({ owner: "old" }), ["a"]);
+    await fleet.awaitShares([old], [1]);
+    const canary = fleet.start(node.client(), ["a", "b"], { ttl: 3000 });
+    await eventually(t, () => hasWarned(/still waiting for 1 .* "lists\/shards\/a", whose holder "old" has another/));
+    await canary.close();
+  });
+
   it("stops the work in an outage, and resumes afterwards", async (t) => {
     const proxy = await startProxy(t, node);
     const fleet = new Fleet(t, "outage");

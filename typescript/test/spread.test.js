@@ -19,6 +19,7 @@ timers.clearInterval = (handle) => clearTimeout(handle?.timer);
 syncBuiltinESMExports();
 
 const sema = await import("../dist/esm/index.js");
+const { formatTag, thisProcess } = await import("../dist/esm/spread/process.js");
 
 const ttl = 10_000;
 const SHARDS = ["a", "b", "c", "d"];
@@ -116,7 +117,8 @@ scenario("the options apply to the shards, and only the TTL to the membership", 
   const [membership, shard, ...more] = JSON.parse(JSON.stringify(cluster.acquires.map(({ request }) => request)));
   const [, key] = /^feeds\/workers\/([0-9a-f]{16})$/.exec(membership.fields.name);
   const also = [{ name: cluster.reads[0].name, permits: 100 }];
-  assert.deepEqual(membership.fields, { name: `feeds/workers/${key}`, owner: `me#${key}`, timeout: "10000ms", also });
+  const owner = `me#${key}${formatTag(thisProcess())}`;
+  assert.deepEqual(membership.fields, { name: `feeds/workers/${key}`, owner, timeout: "10000ms", also });
   assert.equal(membership.ttl, ttl);
   const times = { timeout: "10000ms", atLeast: "500ms", atMost: "60000ms" };
   assert.deepEqual(shard.fields, { name: "feeds/shards/a/b", owner: "me", ...times });
@@ -137,11 +139,11 @@ scenario("a shard's signal aborts one wind-down before its lock can expire", asy
   assert.equal(signals[0].aborted, true);
 });
 
-scenario("a spare neither reads nor works", async ({ client, cluster }) => {
+scenario("a spare does not work, and reads only before it queues", async ({ client, cluster }) => {
   cluster.script = ["queue"];
   client.spread("feeds", SHARDS, stopsAfter(0));
   await delay(5000);
-  assert.deepEqual([cluster.acquires.length, cluster.reads], [1, []]);
+  assert.deepEqual([cluster.acquires.length, cluster.reads.map(({ at }) => at)], [1, [0]]);
 });
 
 scenario("a rejoin keeps the key, and reads linearizably after a second", async ({ client, cluster, warnings }) => {
@@ -153,7 +155,7 @@ scenario("a rejoin keeps the key, and reads linearizably after a second", async 
   const [first, second] = cluster.acquiresOf("workers/");
   assert.deepEqual(second.request.fields, first.request.fields);
   const reads = cluster.reads.map(({ at, stale }) => `${at}${stale ? " stale" : ""}`);
-  assert.deepEqual(reads, ["1000", "2000 stale", `${second.at + 1000}`]);
+  assert.deepEqual(reads, ["0", "1000", "2000 stale", `${second.at + 1000}`]);
   assert.equal(work.starts.length, 4);
   assert.match(warnings.join("\n"), /^worker "feeds\/workers\/\w+": the membership was lost, joining again: .*$/);
 });
@@ -162,8 +164,8 @@ scenario("an idle worker reads linearizably once per TTL", async ({ client, clus
   client.spread("feeds", SHARDS, { ttl }, stopsAfter(0));
   await delay(25_500);
   const linearizable = cluster.reads.filter(({ stale }) => !stale).map(({ at }) => at);
-  assert.deepEqual(linearizable, [1000, 11_000, 21_000]);
-  assert.equal(cluster.reads.length, 25);
+  assert.deepEqual(linearizable, [0, 1000, 11_000, 21_000]);
+  assert.equal(cluster.reads.length, 26);
 });
 
 scenario("a stale read cannot change the share, and delays a change by one TTL", async ({ client, cluster }) => {
@@ -268,7 +270,7 @@ for (const [kind, notify] of Object.entries(notifications)) {
       }
       await delay(3.5 * ttl - 1);
       assert.deepEqual(work.starts, [1000]);
-      assert.match(warnings[0], /^shard "feeds\/shards\/a": the lock was lost: /);
+      assert.match(warnings[0], /^shard "feeds\/shards\/a": lock lost: /);
       await delay(2 * ttl);
       assert.equal(work.starts.length, 2);
       assert.equal(warnings.filter((warning) => warning === NOT_STOPPED).length, 3);
@@ -338,8 +340,8 @@ for (const target of ["worker", "client"]) {
 
   for (const [state, time] of Object.entries({ "has just joined": 100, "is reading": 1500 })) {
     scenario(`closing the ${target} ends a worker that ${state}`, async ({ client, cluster, warnings }) => {
-      cluster.fault = () => {};
       const worker = client.spread("feeds", SHARDS, assert.fail);
+      cluster.fault = () => {}; // after the read that precedes the join
       await delay(time);
       await { worker, client }[target].close();
       await worker.done;
@@ -389,3 +391,138 @@ scenario("the assignment of 1,000 shards to 100 workers yields, and a close ends
   await closing.close();
   assert.equal(cluster.acquires.length, 12);
 });
+
+const NO_PID = 999_999_999;
+const HEALTHY = { owner: "healthy" };
+
+/** Returns a member that last renewed `age` after its join. By default, its process has ended on this host. */
+function memberOf({ age = 0, ...process } = {}) {
+  const owner = `old#key${formatTag({ ...thisProcess(), pid: NO_PID, ...process })}`;
+  return { owner, ttl, createdAt: new Date(0), updatedAt: new Date(age) };
+}
+
+function crashWarning({ owner }) {
+  const event = "a worker on this host seems to have crashed soon after its start, joining after its TTL";
+  return `worker "feeds": ${event}: "${owner}"`;
+}
+
+const otherNonce = thisProcess().nonce === "1" ? "2" : "1";
+for (const [kind, crashed] of Object.entries({
+  "whose process has ended": memberOf({ age: ttl - 1 }),
+  "with its PID and another nonce": memberOf({ pid: process.pid, nonce: otherNonce }),
+})) {
+  scenario(`a worker waits at most one TTL for a young member ${kind}`, async ({ client, cluster, warnings }) => {
+    cluster.others = [HEALTHY, crashed];
+    client.spread("feeds", SHARDS, { ttl }, stopsAfter(0));
+    await delay(2 * ttl);
+    assert.equal(cluster.membership.at, ttl);
+    assert.deepEqual(warnings, [crashWarning(crashed)]);
+  });
+}
+
+for (const [kind, others] of Object.entries({
+  "a member that crashed after a long life": [HEALTHY, memberOf({ age: ttl })],
+  "a member on another host": [HEALTHY, memberOf({ host: "0" })],
+  "a member whose process exists": [HEALTHY, memberOf({ pid: process.ppid })],
+  "a member in its own process": [HEALTHY, memberOf({ pid: process.pid })],
+  "a member without a tag": [HEALTHY, { ...memberOf(), owner: "old#key" }],
+  "an expired member": [HEALTHY, { ...memberOf(), expired: true }],
+  "a crashed member without a live one": [{ ...HEALTHY, expired: true }, memberOf()],
+})) {
+  scenario(`a worker does not wait for ${kind}`, async ({ client, cluster, warnings }) => {
+    cluster.others = others;
+    client.spread("feeds", SHARDS, { ttl }, stopsAfter(0));
+    await delay(1);
+    assert.deepEqual([cluster.acquireTimes, warnings], [[0], []]);
+  });
+}
+
+for (const [kind, change] of Object.entries({
+  "the crashed member expires": { others: [HEALTHY, { ...memberOf(), expired: true }] },
+  "the member renews": { others: [HEALTHY, memberOf({ age: 1 })] },
+  "no other member remains": { others: [memberOf()] },
+  "a read fails": { fault: () => new sema.UnavailableError("failed") },
+})) {
+  scenario(`a worker that waits joins once ${kind}`, async ({ client, cluster }) => {
+    cluster.others = [HEALTHY, memberOf()];
+    client.spread("feeds", SHARDS, { ttl }, stopsAfter(0));
+    await delay(2500);
+    Object.assign(cluster, change);
+    await delay(1000);
+    assert.deepEqual(cluster.acquireTimes, [3000]);
+    assert.deepEqual(
+      cluster.reads.map(({ at, stale }) => !stale && at),
+      [0, 1000, 2000, 3000],
+    );
+  });
+}
+
+for (const [kind, fault, joinedAt] of [
+  ["fails", () => new sema.DeniedError("denied"), 0],
+  ["hangs", () => {}, ttl],
+]) {
+  scenario(`a worker joins although its first read ${kind}`, async ({ client, cluster, warnings }) => {
+    cluster.fault = fault;
+    client.spread("feeds", SHARDS, { ttl }, assert.fail);
+    await delay(joinedAt + 1);
+    assert.deepEqual([cluster.acquireTimes, warnings], [[joinedAt], []]);
+  });
+}
+
+for (const target of ["worker", "client"]) {
+  for (const [state, fault] of Object.entries({ "a crashed member": undefined, "its first read": () => {} })) {
+    scenario(`closing the ${target} at once ends a worker that waits for ${state}`, async ({ client, cluster }) => {
+      Object.assign(cluster, { others: [HEALTHY, memberOf()], fault });
+      const worker = client.spread("feeds", SHARDS, { ttl }, assert.fail);
+      await delay(1500);
+      const closed = { worker, client }[target].close();
+      await worker.done;
+      assert.deepEqual([now(), cluster.acquires], [1500, []]);
+      await closed;
+    });
+  }
+
+  scenario(`a worker replaces its alarm once per TTL, until the ${target} closes`, async ({ client, cluster }) => {
+    const worker = client.spread("feeds", SHARDS, { ttl }, stopsAfter(0));
+    await delay(2.5 * ttl);
+    assert.deepEqual([...cluster.alarms.values()], [2 * ttl]);
+    await { worker, client }[target].close();
+    assert.equal(cluster.alarms.size, 0);
+  });
+}
+
+const STILL_WAITING =
+  'worker "feeds": still waiting for 2 of its shards, such as "feeds/shards/b", ' +
+  'whose holder "other" has another list or hangs';
+
+/** Returns the responses of a cluster whose group has no other member, and whose shards have these holders. */
+const heldBy = (holders) => (name) => ({ holders: name.includes("/shards/") ? holders : [] });
+
+for (const [options, patience] of [
+  [{ ttl }, 3 * ttl],
+  [{ ttl: 300 }, 3000],
+  [{ ttl, atLeast: 5000 }, 3 * ttl + 5000],
+]) {
+  scenario(`a long wait for shards names a holder once per ${patience} ms`, async ({ client, cluster, warnings }) => {
+    cluster.script = ["grant", "grant", "queue", "queue"];
+    cluster.fault = heldBy([{ owner: "other" }]);
+    client.spread("feeds", ["a", "c", "b"], options, stopsAfter(0));
+    await delay(1000 + patience - 1);
+    assert.deepEqual(warnings, []);
+    await delay(patience);
+    assert.deepEqual(warnings, [STILL_WAITING]);
+    await delay(2);
+    assert.deepEqual(warnings, [STILL_WAITING, STILL_WAITING]);
+  });
+}
+
+for (const [kind, holders] of Object.entries({ no: [], "an expired": [{ owner: "other", expired: true }] })) {
+  scenario(`a long wait for a shard with ${kind} holder causes no warning`, async ({ client, cluster, warnings }) => {
+    cluster.script = ["grant", "queue"];
+    cluster.fault = heldBy(holders);
+    client.spread("feeds", ["a"], { ttl }, assert.fail);
+    await delay(7 * ttl);
+    assert.deepEqual(warnings, []);
+    assert.equal(cluster.reads.filter(({ name }) => name.includes("/shards/")).length, 2);
+  });
+}
