@@ -27,7 +27,6 @@ public final class ShardWorker implements AutoCloseable {
 
     private final Sema sema;
     private final LockOptions options;
-    private final Shards shards;
     private final NamedLock.ShardTask task;
     private final WorkerGroup group;
     private final Thread thread;
@@ -49,7 +48,6 @@ public final class ShardWorker implements AutoCloseable {
     private ShardWorker(Sema sema, LockOptions options, Shards shards, NamedLock.ShardTask task) {
         this.sema = sema;
         this.options = options;
-        this.shards = shards;
         this.task = task;
         this.group = new WorkerGroup(sema, shards, options);
         this.thread = sema.session().threads().newThreadForCaller("sema-spread", this::run);
@@ -150,7 +148,7 @@ public final class ShardWorker implements AutoCloseable {
         if (closed || campaigns.containsKey(shard)) {
             return;
         }
-        Claim claim = Claim.exclusive(shards.lockName(shard));
+        Claim claim = Claim.exclusive(SpreadNames.shard(options.name(), shard));
         NamedLock lock = new NamedLock(sema, options.withClaims(List.of(claim)));
         ShardWork work = new ShardWork(shard, task);
         Election election = Election.start(sema, lock, work, ElectionRole.SHARD, this::campaignEnded);

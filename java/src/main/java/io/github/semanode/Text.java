@@ -2,9 +2,11 @@ package io.github.semanode;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.security.MessageDigest;
+import java.security.NoSuchAlgorithmException;
 import java.util.Objects;
 
-/** Checks and quotes lock names and owners. */
+/** Checks, quotes and hashes lock names and owners. */
 final class Text {
     static final int MAX_OWNER_BYTES = 256;
     private static final int MAX_NAME_BYTES = 512;
@@ -34,6 +36,14 @@ final class Text {
 
     static String quote(String text) {
         return '"' + text + '"';
+    }
+
+    static byte[] sha256(String text) {
+        try {
+            return MessageDigest.getInstance("SHA-256").digest(text.getBytes(UTF_8));
+        } catch (NoSuchAlgorithmException e) {
+            throw new IllegalStateException("every Java platform must provide SHA-256", e);
+        }
     }
 
     private static String check(String argument, String text, int maxBytes) {

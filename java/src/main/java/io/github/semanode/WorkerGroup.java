@@ -35,12 +35,13 @@ final class WorkerGroup {
     WorkerGroup(Sema sema, Shards shards, LockOptions shardOptions) {
         this.sema = sema;
         this.shards = shards;
-        this.name = shards.groupName();
+        this.name = SpreadNames.group(shardOptions.name(), shards.sorted());
         String key = HexFormat.of().toHexDigits(Entropy.ofSystem().draw());
-        Claim own = Claim.exclusive(checkName(shards.workerName(key), shardOptions.name()));
+        String workerName = SpreadNames.worker(shardOptions.name(), key);
+        Claim own = Claim.exclusive(checkName(workerName, shardOptions.name()));
         Claim permit = new Claim(name, MAX_WORKERS, 1, false); // its name is the shorter one
         String tag = process == null ? "" : process.format();
-        String owner = Shards.memberOwner(shardOptions.owner(), key + tag);
+        String owner = SpreadNames.memberOwner(shardOptions.owner(), key + tag);
         this.options = LockOptions.defaults(List.of(own, permit), owner).withTtl(shardOptions.ttl());
     }
 
@@ -88,7 +89,7 @@ final class WorkerGroup {
         readAt = loop.now();
         if (!current.equals(workers)) {
             workers = current;
-            share = shards.assign(current).getOrDefault(options.owner(), Set.of());
+            share = Assignment.shares(shards.sorted(), current).getOrDefault(options.owner(), Set.of());
         }
     }
 

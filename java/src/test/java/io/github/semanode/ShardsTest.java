@@ -13,25 +13,25 @@ import org.junit.jupiter.api.Test;
 
 /** Runs the cases on which the clients of all languages must agree. */
 class ShardsTest {
-    private record Assignment(String name, List<String> shards, String group, Map<String, Set<String>> shares) {}
+    private record Division(String name, List<String> shards, String group, Map<String, Set<String>> shares) {}
 
     private record Member(String owner, String key, String member) {}
 
-    private record Cases(List<Assignment> assignments, List<Member> members) {}
+    private record Cases(List<Division> assignments, List<Member> members) {}
 
     @Test
     void groupsAndSharesAreThoseOfTheOtherClients() throws IOException {
         assertThat(cases().assignments).isNotEmpty().allSatisfy(expected -> {
-            Shards shards = new Shards("feeds", expected.shards);
-            assertThat(shards.groupName()).isEqualTo("feeds/groups/" + expected.group);
-            assertThat(shards.assign(expected.shares.keySet())).isEqualTo(expected.shares);
+            List<String> shards = new Shards("feeds", expected.shards).sorted();
+            assertThat(SpreadNames.group("feeds", shards)).isEqualTo("feeds/groups/" + expected.group);
+            assertThat(Assignment.shares(shards, expected.shares.keySet())).isEqualTo(expected.shares);
         });
     }
 
     @Test
     void memberOwnersAreThoseOfTheOtherClients() throws IOException {
         assertThat(cases().members).isNotEmpty().allSatisfy(expected -> {
-            assertThat(Shards.memberOwner(expected.owner, expected.key)).isEqualTo(expected.member);
+            assertThat(SpreadNames.memberOwner(expected.owner, expected.key)).isEqualTo(expected.member);
         });
     }
 

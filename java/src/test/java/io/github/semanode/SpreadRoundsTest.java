@@ -64,7 +64,7 @@ class SpreadRoundsTest extends VirtualTimeFixture {
         Terms terms = membership.request().getWait().getTerms();
         assertThat(terms.getExtra().getAlsoList())
                 .extracting(Part::getName, Part::getPermits)
-                .containsExactly(tuple(new Shards(name, ONE).groupName(), 100));
+                .containsExactly(tuple(SpreadNames.group(name, ONE), 100));
 
         membership.queue();
         membership.grant(info -> info.setSharing(Sharing.newBuilder().setTerms(terms)));
@@ -209,17 +209,17 @@ class SpreadRoundsTest extends VirtualTimeFixture {
     }
 
     private String rivalThatGetsTheShard() {
-        Shards shards = new Shards(name, ONE);
         return IntStream.iterate(0, i -> i + 1)
                 .mapToObj(i -> "rival#" + i)
-                .filter(rival ->
-                        shards.assign(Set.of(member, rival)).get(member).isEmpty())
+                .filter(rival -> Assignment.shares(ONE, Set.of(member, rival))
+                        .get(member)
+                        .isEmpty())
                 .findFirst()
                 .orElseThrow();
     }
 
     private FakeCall nextRead(boolean stale) {
-        return nextGet(new Shards(name, ONE).groupName(), stale);
+        return nextGet(SpreadNames.group(name, ONE), stale);
     }
 
     private FakeCall nextShardRead() {

@@ -221,7 +221,7 @@ class SpreadTest {
         try {
             lock.spread(ONE, second);
             cluster.awaitWaiters(name + "/shards/0", 1);
-            assertThat(sema.get(new Shards(name, ONE).groupName()).holders()).hasSize(1);
+            assertThat(sema.get(SpreadNames.group(name, ONE)).holders()).hasSize(1);
             assertThat(end.isBlocked()).isTrue();
         } finally {
             finish.release();
@@ -273,7 +273,7 @@ class SpreadTest {
     }
 
     private void awaitNoLocks(List<String> shards) {
-        cluster.awaitFree(new Shards(name, shards).groupName());
+        cluster.awaitFree(SpreadNames.group(name, new Shards(name, shards).sorted()));
         shards.forEach(shard -> cluster.awaitFree(name + "/shards/" + shard));
     }
 }
