@@ -37,7 +37,8 @@ final class Log {
      * shutdown hook of its own, while the program's hook is still waiting for the cleanup of its work.
      */
     private static boolean hasLoggingShutDown() {
-        boolean usesJavaLogging = "java.logging".equals(LOGGER.getClass().getModule().getName());
+        boolean usesJavaLogging =
+                "java.logging".equals(LOGGER.getClass().getModule().getName());
         return usesJavaLogging && isJvmExiting() && !hasHandler();
     }
 
