@@ -1,5 +1,6 @@
 // Checks the types of arguments and converts them to request fields. The cluster checks their ranges.
 
+import { checkCoarseTTL } from "./coarse-ttl.js";
 import { InvalidRequestError } from "./errors.js";
 import type { AcquireFields, AcquireRequest } from "./protocol.js";
 import type { CampaignOptions, LockOptions, Part } from "./types.js";
@@ -99,6 +100,7 @@ export function acquireRequest(
   const fields = acquireFields(name, options, defaultOwner);
   const { wait = defaultWait, ttl = DEFAULT_TTL, atLeast = 0, windDown = 0 } = options;
   checkWindDown(windDown, ttl);
+  checkCoarseTTL(ttl, windDown);
   return { fields, ttl: ttl - windDown, wait: waitLimit(wait), lifetime: Math.max(ttl, atLeast), under: "" };
 }
 

@@ -1,12 +1,21 @@
-// The clocks of the client, in milliseconds. All threads of a process read the same values.
+// The clocks of the client, in milliseconds. Only the time for leases may be compared between threads.
 
-import { uptime } from "node:os";
+import { performance } from "node:perf_hooks";
+import { clockSource, systemUptime } from "./uptime.js";
 
-// Fake timers replace Date, performance and process.hrtime, but neither of these.
-const processUptime = process.uptime;
-const systemUptime = uptime;
+// Fake timers replace Date, performance and process.hrtime, but neither process.uptime nor os.uptime.
+const processUptime = process.versions.deno ? denoUptime() : process.uptime;
 
-/** Returns the time of timers. NTP may slew it, and on Linux it stops while the machine is suspended. */
+/** Returns a substitute for Deno's `process.uptime`, which calls the global `performance.now`, even a fake one. */
+function denoUptime(): () => number {
+  const { now } = Object.getPrototypeOf(performance) as typeof performance;
+  return () => now.call(performance) / 1000;
+}
+
+/** The resolution of the time for leases if it is far above the usual 10 ms, and otherwise 0. */
+export const COARSE_RESOLUTION = clockSource.kind === "coarse" ? 1000 : 0;
+
+/** Returns the time of timers. NTP may slew it, and it may stop while the machine is suspended. */
 export function monotonic(): number {
   return processUptime() * 1000;
 }
@@ -19,14 +28,14 @@ let offset = Number.NEGATIVE_INFINITY;
 let offsetRead = Number.NEGATIVE_INFINITY;
 
 /**
- * Returns the time for leases, which includes suspensions. It may be up to 10 ms behind another thread's.
+ * Returns the time for leases, which includes suspensions. It may be up to its resolution behind another thread's.
  *
- * The uptime of Linux includes suspensions but is rounded down. Its largest lead over the monotonic clock is therefore
- * the best estimate of the difference between the two. On macOS, the monotonic clock is mach_continuous_time, which
- * already includes suspensions.
+ * The uptime includes suspensions but advances in steps. Its largest lead over the monotonic clock is therefore the
+ * best estimate of the difference between the two. In Node.js on macOS, the monotonic clock is mach_continuous_time,
+ * which already includes suspensions.
  */
 export function leaseTime(): number {
-  if (process.platform !== "linux") return monotonic();
+  if (clockSource.kind === "monotonic") return monotonic();
   const sinceBoot = systemUptime() * 1000;
   const now = monotonic();
   offset = Math.max(offset, sinceBoot - now);

@@ -1,4 +1,4 @@
-import { leaseTime } from "./clock.js";
+import { COARSE_RESOLUTION, leaseTime } from "./clock.js";
 import { LockLostError, LockRevokedError } from "./errors.js";
 import type { CutoffReason } from "./types.js";
 
@@ -31,7 +31,7 @@ const LONG_AGO = 1n;
  * the margin covers clock drift and the resolution of the clock.
  */
 export function leaseDuration(ttl: number): number {
-  return ttl - ttl / 10 - (ttl / 100 + 20);
+  return ttl - ttl / 10 - (ttl / 100 + 20) - COARSE_RESOLUTION;
 }
 
 /**

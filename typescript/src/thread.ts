@@ -9,6 +9,7 @@ import { workerSource } from "./embedded.js";
 import { messageOf, OutcomeUnknownError, packError, UnavailableError } from "./errors.js";
 import type { Grant, Message, Operation, Outcome } from "./protocol.js";
 import { defaultRoots } from "./roots.js";
+import { clockSource } from "./uptime.js";
 
 export type Receiver = (outcome: Outcome, value: unknown) => void;
 
@@ -103,8 +104,9 @@ function setReferenced(thread: Thread, referenced: boolean): void {
 function startWorker(): Worker {
   // The program's loaders and preloads could fail in this thread, or install fake timers and HTTP mocks in it.
   const { NODE_OPTIONS: _, ...env } = process.env;
+  const workerData = { semanodeClockSource: clockSource };
   try {
-    return new Worker(workerSource, { eval: true, execArgv: [], env, name: "semanode" });
+    return new Worker(workerSource, { eval: true, execArgv: [], env, workerData, name: "semanode" });
   } catch (cause) {
     throw new UnavailableError(`cannot start the client's worker thread: ${messageOf(cause)}`, { cause });
   }

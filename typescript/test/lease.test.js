@@ -1,29 +1,27 @@
+// These tests also run in Bun and Deno: see runtimes.test.js.
 import assert from "node:assert/strict";
-import { syncBuiltinESMExports } from "node:module";
-import os from "node:os";
+import { createRequire } from "node:module";
 import { test } from "node:test";
+import { suspend } from "./suspend.js";
 
-// The lease clock follows the uptime, so adding to it simulates a suspension.
-let suspended = 0;
-const { uptime } = os;
-os.uptime = () => uptime() + suspended;
-syncBuiltinESMExports();
-const { leaseTime } = await import("../dist/esm/clock.js");
-const { Lease, leaseDuration } = await import("../dist/esm/lease.js");
+const require = createRequire(import.meta.url);
+const { COARSE_RESOLUTION, leaseTime } = require("../dist/cjs/clock.js");
+const { Lease, leaseDuration } = require("../dist/cjs/lease.js");
 
 const HOUR = 3_600_000;
 
 test("a lease ends before its TTL on a clock that is slewed by a tenth", () => {
   for (const ttl of [100, 4000, 30_000, 168 * HOUR]) {
-    assert.ok(leaseDuration(ttl) / 0.9 < ttl * 0.99 - 10, `TTL ${ttl}`);
-    assert.ok(leaseDuration(ttl) > (ttl * 2) / 3, `TTL ${ttl}`);
+    const longest = leaseDuration(ttl) + COARSE_RESOLUTION;
+    assert.ok(longest / 0.9 < ttl * 0.99 - 10, `TTL ${ttl}`);
+    assert.ok(longest > (ttl * 2) / 3, `TTL ${ttl}`);
   }
 });
 
 test("a suspension ends a lease", { skip: process.platform !== "linux" }, () => {
   const lease = Lease.until(leaseTime() + HOUR);
   assert.equal(lease.loss(), undefined);
-  suspended += 3601;
+  suspend(HOUR + 2000);
   assert.equal(lease.loss(), "lapsed");
 });
 

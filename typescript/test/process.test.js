@@ -33,6 +33,12 @@ describe("a process", { concurrency: true, timeout }, () => {
     Promise.all(["grant", "release", "signal"].map((when) => start(t, "suspended.js", when).exited)),
   );
 
+  it(
+    "shortens its leases without the uptime file",
+    { skip: process.platform !== "linux" },
+    (t) => start(t, "hidden-uptime.js").exited,
+  );
+
   for (const kind of ["cluster", "worker_threads"]) {
     it(`has separate identities under ${kind}`, (t) => start(t, "copies.js", kind).exited);
   }
