@@ -6,6 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
 export const binary = process.env.SEMANODE || "semanode";
+const NODE = [process.execPath, "--unhandled-rejections=strict"];
 
 /** Outlasts every test, so that expiry cannot hide a leaked lock. */
 export const longTTL = 3_600_000;
@@ -48,12 +49,13 @@ export function awaitState(t, client, name, holding, waiting) {
 
 /**
  * Starts a file in test/programs, which finds its cluster in the variables. `exited` rejects unless the program exits
- * with code 0. An unhandled rejection is fatal to the program.
+ * with code 0. An unhandled rejection is fatal to the program. `runtime` is the command that runs the file.
  */
-export function startProgram(t, file, args, variables) {
+export function startProgram(t, file, args, variables, runtime = NODE) {
   const inherited = Object.entries(process.env).filter(([name]) => !/^(SEMANODE_|NODE_TEST_)/.test(name));
   const path = fileURLToPath(new URL(`programs/${file}`, import.meta.url));
-  const child = spawn(process.execPath, ["--unhandled-rejections=strict", path, ...args], {
+  const [executable, ...flags] = runtime;
+  const child = spawn(executable, [...flags, path, ...args], {
     env: { ...Object.fromEntries(inherited), ...variables },
   });
   t.after(() => child.kill("SIGKILL"));

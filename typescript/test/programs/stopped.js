@@ -4,11 +4,12 @@ import { writeSync } from "node:fs";
 import { Client, LockLostError } from "semanode";
 import { shortTTL } from "../fixtures.js";
 
+const [, , prefix = "stopped"] = process.argv;
 const client = new Client();
 const acquire = (name) => client.lock(name, { ttl: shortTTL });
 // Each way to observe the loss has its own lock.
-const signals = await Promise.all([1, 2, 3].map(async (i) => (await acquire(`stopped/${i}`)).signal));
-const { check, signal, release } = await acquire("stopped");
+const signals = await Promise.all([1, 2, 3].map(async (i) => (await acquire(`${prefix}/${i}`)).signal));
+const { check, signal, release } = await acquire(prefix);
 check();
 writeSync(1, "acquired\n");
 process.kill(process.pid, "SIGSTOP");
