@@ -49,6 +49,7 @@ func (c *conn) scriptJob(args [][]byte, find func() (*script.Script, resp.Value)
 		holder := func() bool { return tx.LikelyHolds(rest[:count], rest[count:]) }
 		return c.withScriptSlot(holder, func() resp.Value {
 			tx.BeginScript()
+			defer tx.EndScript()
 			reply, err := found.Run(rest[:count], rest[count:], tx.Call)
 			if gatewayErr := tx.GatewayError(); gatewayErr != nil {
 				// Any other script could have mistaken the error for success.

@@ -89,6 +89,12 @@ func TestTransactions(t *testing.T) {
 		"SETNX k a; WATCH k; other SET k b; UNWATCH; MULTI; GET k; EXEC",
 		"SETNX k a; WATCH k; MULTI; DISCARD; other SET k b; MULTI; GET k; EXEC",
 		"SETNX k a; WATCH k; SELECT 1; other SET k b; MULTI; GET k; EXEC",
+		"SETNX k a; SELECT 3; EVAL redis.call('select',0)return(redis.call('get',KEYS[1])) 1 k; GET k",
+		"MULTI; EVAL redis.call('select',15)return(redis.call('setnx',KEYS[1],1)) 1 k; GET k; EXEC; SELECT 15; GET k",
+		"SETNX k a; EVAL redis.call('select',1)return(redis.error_reply('ERR')) 0; GET k",
+		"EVAL return{redis.pcall('select',1),redis.pcall('select','x'),redis.pcall('select')} 0",
+		"EVAL return{redis.pcall('select',-1),redis.call('setnx',KEYS[1],1)} 1 k; GET k",
+		"EVAL return(redis.call('select',16)) 0",
 	} {
 		for _, protocol := range []int{2, 3} {
 			var transcripts [2]string

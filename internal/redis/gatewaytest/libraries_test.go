@@ -39,6 +39,9 @@ func TestLibraries(t *testing.T) {
 	t.Run("redlock", func(t *testing.T) {
 		program(t, "node", nodeProgram(t, "redlock.mjs"), "redis://"+addr)
 	})
+	t.Run("sesamecare-redlock", func(t *testing.T) {
+		program(t, "node", nodeProgram(t, "sesamecare_redlock.mjs"), "redis://"+addr)
+	})
 	t.Run("native locks", func(t *testing.T) { testNativeLocks(t, c, connect(t, addr, 2)) })
 	for name, exchanges := range sequences {
 		t.Run(name, func(t *testing.T) { expect(t, connect(t, addr, 2), exchanges) })

@@ -14,6 +14,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/semanode/sema/internal/session"
@@ -33,6 +34,9 @@ type Keyspace struct {
 
 	log                                         *slog.Logger
 	keyWarnings, identityWarnings, dropWarnings *ratelimit.Limiter
+
+	mu            sync.Mutex
+	loggedUnknown commandSet // guarded by mu
 }
 
 // New returns a Keyspace. Unless allowPlainSet is true, it rejects a SET or MSET that creates a key without a
@@ -58,6 +62,12 @@ func (k *Keyspace) warn(job *Job) {
 	if job.Err != nil {
 		return
 	}
+	for _, name := range job.tx.unknown {
+		if k.markLogged(name) {
+			k.log.Warn("a Redis script called an unsupported command: its library may not work with the gateway",
+				"command", name)
+		}
+	}
 	if job.tx.tooManyKeys {
 		if suppressed, ok := k.keyWarnings.Allow(); ok {
 			k.log.Warn("rejected a Redis command with too many keys: lock fewer names at once",
@@ -73,4 +83,11 @@ func (k *Keyspace) warn(job *Job) {
 				"give all gateways the same identity", "key", job.tx.keys[i].name, "suppressed", suppressed)
 		}
 	}
+}
+
+// markLogged reports whether an unsupported command must be logged. It returns true at most once for each name.
+func (k *Keyspace) markLogged(name string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.loggedUnknown.add(name)
 }

@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -13,10 +14,28 @@ import (
 
 var errUnknownCommand = fmt.Errorf("%s: %s", "Unknown Redis command called from script", Supported)
 
+var errNoDatabase = errors.New("DB index is out of range")
+
 // scriptCommands holds the commands that only scripts can call.
 var scriptCommands = map[string]Command{
 	"publish":  {3, publish},
+	"select":   {2, selectDB},
 	"spublish": {3, publish},
+}
+
+// selectDB changes the database until [Tx.EndScript].
+func selectDB(tx *Tx, args [][]byte) (resp.Value, error) {
+	db, ok := ParseInt(args[0])
+	switch {
+	case !ok:
+		return resp.Value{}, errNotInteger
+	case db < 0:
+		return resp.Value{}, errNoDatabase
+	case db >= Databases: // Redis can be configured to have more
+		return resp.Value{}, tx.unsupported(errNoDatabase)
+	}
+	tx.db = int(db)
+	return resp.OK(), nil
 }
 
 // publish returns the number of receivers. It is 0, because no client can subscribe at the gateway.
@@ -28,10 +47,12 @@ var lockingCommands = map[string]struct{}{
 	"set": {}, "setnx": {}, "setex": {}, "psetex": {}, "getset": {}, "mset": {}, "msetnx": {}, "msetex": {},
 	"hsetnx": {}, "rename": {}, "renamenx": {}, "copy": {}, "move": {}, "restore": {},
 	"expire": {}, "pexpire": {}, "expireat": {}, "pexpireat": {}, "persist": {}, "getex": {},
+	"select": {}, // if it fails, the following commands use the locks of another database
 }
 
-// scriptState records the gateway errors of the current script.
+// scriptState is the state of the current script.
 type scriptState struct {
+	callerDB      int // the database to restore when the script ends
 	firstErr      error
 	commandFailed bool // the current command has had a gateway error
 	lockingFailed bool // so has a command that may have been meant to acquire or extend a lock
@@ -51,12 +72,15 @@ func (k *key) deleted() bool { return k.beforeScript.exists && !k.exists }
 
 // BeginScript must be called before each script. A transaction can contain several, and other commands.
 func (tx *Tx) BeginScript() {
-	tx.script = scriptState{}
+	tx.script = scriptState{callerDB: tx.db}
 	for _, k := range tx.keys {
 		k.beforeScript = k.state()
 		k.deletedEarly = false
 	}
 }
+
+// EndScript must be called after each script. As in Redis, a script's SELECT does not affect later commands.
+func (tx *Tx) EndScript() { tx.db = tx.script.callerDB }
 
 // Call runs a command for a script.
 func (tx *Tx) Call(args [][]byte) resp.Value {
@@ -66,6 +90,7 @@ func (tx *Tx) Call(args [][]byte) resp.Value {
 	}
 	if !ok { // Redis probably has the command
 		command = Command{Arity: -1, run: unknownCommand}
+		tx.unknown.add(loggedName(args[0]))
 	}
 	if !MatchesArity(command.Arity, args) {
 		return resp.Error("ERR Wrong number of args calling Redis command from script")

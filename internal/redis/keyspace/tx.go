@@ -18,7 +18,8 @@ type Tx struct {
 	keys  []*key
 	known view
 
-	tooManyKeys bool // a command failed with errTooManyKeys
+	tooManyKeys bool       // a command failed with errTooManyKeys
+	unknown     commandSet // the unsupported commands that scripts called
 	script      scriptState
 }
 
