@@ -27,7 +27,8 @@ func (f *certFlags) authority() (*pki.Authority, error) {
 	if err := errors.Join(certErr, keyErr); err != nil {
 		return nil, err
 	}
-	authority, err := pki.LoadAuthority(pki.Pair{Cert: textfile.Plain(certPEM), Key: textfile.Plain(keyPEM)})
+	bundle := pki.SeparateCertificates(textfile.Plain(certPEM))
+	authority, err := pki.LoadAuthority(pki.Pair{Cert: bundle, Key: textfile.Plain(keyPEM)})
 	if err != nil {
 		return nil, fmt.Errorf("%s with %s: %w", f.ca, f.caKey, err)
 	}

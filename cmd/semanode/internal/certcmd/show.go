@@ -14,6 +14,7 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/internal/network/pki"
 	"github.com/semanode/sema/internal/text/textfile"
 	"github.com/semanode/sema/transport"
 )
@@ -45,7 +46,8 @@ func readCertificates(path string) (certs []*x509.Certificate, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for block, rest := pem.Decode(textfile.Plain(data)); block != nil; block, rest = pem.Decode(rest) {
+	text := pki.SeparateCertificates(textfile.Plain(data))
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "CERTIFICATE" {
 			continue
 		}
