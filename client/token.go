@@ -35,7 +35,8 @@ const (
 // TokenFile returns a [Config.TokenSource] that reads the access token from a file, ignoring
 // surrounding white space. It caches the token for one second, so the file can be replaced at any
 // time. If the file has no valid token, for example while it is being written, the previous token
-// is used for up to ten seconds. A relative path is resolved when TokenFile is called.
+// is used for up to ten seconds. A relative path is resolved when TokenFile is called. The program may
+// then change its working directory, or that directory may be renamed, but not both.
 func TokenFile(path string) func() (string, error) {
 	f := &tokenFile{file: workdir.PinFile(path)}
 	return f.read

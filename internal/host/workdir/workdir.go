@@ -21,10 +21,15 @@ func Absolute(path string) string {
 		return path
 	}
 	wd, err := syscall.Getwd()
-	switch {
-	case err != nil, filepath.IsAbs(path):
+	if err != nil || filepath.IsAbs(path) {
 		return path
-	case strings.Contains(strings.TrimLeft(path, "./"), "/.."):
+	}
+	return join(wd, path)
+}
+
+// join appends a relative path to wd, which must not contain symbolic links.
+func join(wd, path string) string {
+	if strings.Contains(strings.TrimLeft(path, "./"), "/..") {
 		return wd + "/" + path
 	}
 	return filepath.Join(wd, path)
@@ -47,20 +52,48 @@ func Pin(path string) string {
 type File struct {
 	Name string // as configured
 	path string
+	dir  fs.FileInfo // the directory that Name is relative to; nil if path is always used
 }
 
-// PinFile returns the file that name refers to now.
-func PinFile(name string) File { return File{Name: name, path: Pin(name)} }
+// PinFile returns the file that name refers to now. The file stays accessible if the program changes its working
+// directory, or if that directory is renamed, but not after both.
+func PinFile(name string) File {
+	f := File{Name: name, path: Pin(name)}
+	if f.path == name || runtime.GOOS == "windows" { // Windows cannot rename a working directory
+		return f
+	}
+	if dir, err := os.Stat("."); err == nil {
+		f.dir = dir
+	}
+	return f
+}
+
+// currentPath returns the file's path under the current name of its directory, if that is still the working directory.
+// Name itself would refer to another file after a concurrent [os.Chdir].
+func (f File) currentPath() string {
+	if f.dir == nil {
+		return f.path
+	}
+	wd, err := syscall.Getwd()
+	if err != nil {
+		return f.path
+	}
+	dir, err := os.Stat(wd)
+	if err != nil || !os.SameFile(dir, f.dir) {
+		return f.path
+	}
+	return join(wd, f.Name)
+}
 
 // Open is like [os.Open].
 func (f File) Open() (*os.File, error) {
-	file, err := os.Open(f.path)
+	file, err := os.Open(f.currentPath())
 	return file, f.withName(err)
 }
 
 // Stat is like [os.Stat].
 func (f File) Stat() (fs.FileInfo, error) {
-	info, err := os.Stat(f.path)
+	info, err := os.Stat(f.currentPath())
 	return info, f.withName(err)
 }
 

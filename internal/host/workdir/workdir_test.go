@@ -1,11 +1,13 @@
 package workdir_test
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
+	"sync"
 	"testing"
 
 	"github.com/semanode/sema/internal/host/workdir"
@@ -67,5 +69,72 @@ func TestPinKeepsPathBelowClosedParent(t *testing.T) {
 	defer func() { testutil.Must(t, os.Chmod(parent, 0o700)) }()
 	if got := workdir.Pin("data"); got != "data" {
 		t.Errorf("got %q, which this process cannot reach", got)
+	}
+}
+
+// writeDirectory creates dir with a file named "file", and returns that file's identity.
+func writeDirectory(t *testing.T, dir string) fs.FileInfo {
+	t.Helper()
+	testutil.Must(t, os.Mkdir(dir, 0o700))
+	testutil.Must(t, os.WriteFile(filepath.Join(dir, "file"), nil, 0o600))
+	info, err := os.Stat(filepath.Join(dir, "file"))
+	testutil.Must(t, err)
+	return info
+}
+
+func wantFile(t *testing.T, pinned workdir.File, want fs.FileInfo) {
+	t.Helper()
+	got, err := pinned.Stat()
+	testutil.Must(t, err)
+	file, err := pinned.Open()
+	testutil.Must(t, err)
+	defer file.Close()
+	opened, err := file.Stat()
+	testutil.Must(t, err)
+	if !os.SameFile(got, want) || !os.SameFile(opened, want) {
+		t.Fatal("the pinned name refers to another file")
+	}
+}
+
+func TestPinnedFileFollowsRenamedDirectory(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("a working directory cannot be renamed")
+	}
+	dir := filepath.Join(t.TempDir(), "app")
+	original := writeDirectory(t, dir)
+	t.Chdir(dir)
+	pinned := workdir.PinFile("file")
+	testutil.Must(t, os.Rename(dir, dir+".old"))
+	wantFile(t, pinned, original)
+
+	replacement := writeDirectory(t, dir)
+	wantFile(t, pinned, original)
+
+	testutil.Must(t, os.RemoveAll(dir+".old"))
+	wantFile(t, pinned, replacement)
+}
+
+func TestPinnedFileIgnoresConcurrentChdir(t *testing.T) {
+	home := filepath.Join(t.TempDir(), "home")
+	other := filepath.Join(t.TempDir(), "other")
+	want := writeDirectory(t, home)
+	writeDirectory(t, other)
+	t.Chdir(home)
+	pinned := workdir.PinFile("file")
+
+	ctx, stop := context.WithCancel(t.Context())
+	var changing sync.WaitGroup
+	defer changing.Wait()
+	defer stop()
+	changing.Go(func() {
+		for ctx.Err() == nil {
+			if err := errors.Join(os.Chdir(other), os.Chdir(home)); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+	for range 2000 {
+		wantFile(t, pinned, want)
 	}
 }
