@@ -249,7 +249,7 @@ func (e *Election) Resign(ctx context.Context, token uint64) error {
 	if lock.lease.Check() && time.Until(lock.Deadline()) <= 0 {
 		return nil
 	}
-	if err := lock.Unlock(ctx); !errors.Is(err, sema.ErrLost) {
+	if err := lock.Unlock(ctx); !reportsLoss(ctx, err) {
 		return err
 	}
 	return nil

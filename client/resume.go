@@ -140,7 +140,7 @@ func (l *Lock) detach(ctx context.Context) (done bool, err error) {
 	if err = l.renewLast(ctx); err != nil {
 		err = fmt.Errorf("detach %q (token %d): %w", l.Name(), l.Token(), err)
 	}
-	if err == nil || errors.Is(err, sema.ErrLost) {
+	if err == nil || reportsLoss(ctx, err) {
 		l.unlocked = true
 		l.result = err
 	}

@@ -62,6 +62,9 @@ func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent
 	if errors.Is(err, sema.ErrClosed) && t.nodes.local { // there is no other node
 		action = giveUp
 	}
+	if action == giveUp && t.nodes.local && ctx.Err() != nil { // the node may have returned the cause of ctx
+		return false, t.finalError(apierror.FromContext(ctx))
+	}
 	if action == giveUp && !t.mayBeAcceptedElsewhere(err) {
 		return false, t.giveUpError(err)
 	}

@@ -132,7 +132,7 @@ func (r *shardRunner) warnUntil(returned <-chan struct{}, lock *Lock) {
 }
 
 func (r *shardRunner) release(ctx context.Context, lock *Lock) {
-	if err := lock.Unlock(ctx); err != nil && !errors.Is(err, sema.ErrLost) {
+	if err := lock.Unlock(ctx); err != nil && !reportsLoss(ctx, err) {
 		r.worker.log.Warn("cannot release the shard, it expires after the TTL", "name", r.name, "error", err)
 	}
 }

@@ -96,6 +96,13 @@ func (l *Lock) finish(ctx context.Context) error {
 	return apierror.WithKind(apierror.FromContext(ctx), err)
 }
 
+// reportsLoss reports whether err, the result of a call with ctx, means that the call's own lock was lost. A canceled
+// call also matches [sema.ErrLost] if the cause is the loss of an enclosing lock.
+func reportsLoss(ctx context.Context, err error) bool {
+	canceled := ctx.Err() != nil && errors.Is(err, ctx.Err())
+	return errors.Is(err, sema.ErrLost) && !canceled
+}
+
 func triedNoNode(err error) bool {
 	var noLeader *NoLeaderError
 	return errors.As(err, &noLeader) && len(noLeader.Endpoints) == 0

@@ -10,6 +10,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/member"
+	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
@@ -141,7 +142,7 @@ func (n *Node) awaitApplied(ctx context.Context, index uint64) error {
 	defer cancel()
 	for n.machine.Progress().Index < index {
 		if !wakeup.Sleep(ctx, appliedPollPeriod) {
-			return context.Cause(ctx)
+			return apierror.FromContext(ctx)
 		}
 	}
 	return nil

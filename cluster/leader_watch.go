@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/wakeup"
 )
@@ -94,7 +95,7 @@ func (w *leaderWatcher) AwaitLeader(ctx context.Context, failed sema.Leader) (se
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return sema.Leader{}, context.Cause(ctx)
+			return sema.Leader{}, apierror.FromContext(ctx)
 		}
 	}
 }

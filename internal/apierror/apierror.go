@@ -16,6 +16,13 @@ var documented []error
 // a cycle.
 func Register(errs ...error) { documented = errs }
 
+// responses is set once, when package sema is initialized.
+var responses []error
+
+// RegisterResponses sets the errors that are final responses, from which callers infer the state of a lock or an
+// attempt.
+func RegisterResponses(errs ...error) { responses = errs }
+
 // All returns the documented errors.
 func All() []error { return slices.Clone(documented) }
 
@@ -25,14 +32,32 @@ func Documented(err error) bool {
 }
 
 // FromContext returns the reason why ctx is done. The error matches both ctx.Err() and the cancellation
-// cause, if any.
+// cause, if any, but never a response. A cause may be the response to another call, as in an errgroup, and callers
+// would take it for the response to this one.
 func FromContext(ctx context.Context) error {
 	err := ctx.Err()
 	cause := context.Cause(ctx)
+	if isResponse(cause) {
+		cause = &maskedError{cause}
+	}
 	if errors.Is(cause, err) {
 		return cause
 	}
 	return fmt.Errorf("%w: %w", err, cause)
+}
+
+func isResponse(err error) bool {
+	return slices.ContainsFunc(responses, func(response error) bool { return errors.Is(err, response) })
+}
+
+// maskedError matches everything that err matches, except the responses. It has no Unwrap method, through which
+// errors.Is and errors.As would find them.
+type maskedError struct{ err error }
+
+func (e *maskedError) Error() string { return e.err.Error() }
+
+func (e *maskedError) Is(target error) bool {
+	return !slices.Contains(responses, target) && errors.Is(e.err, target)
 }
 
 // WithKind returns an error with the text of err, which matches both err and kind.

@@ -59,3 +59,21 @@ func TestFromContextMatchesErrorAndCause(t *testing.T) {
 		t.Error("Documented must match the wrapped error but not the bare cause")
 	}
 }
+
+func TestFromContextNeverMatchesAResponse(t *testing.T) {
+	own := errors.New("the job failed")
+	for _, response := range []error{sema.ErrNotHeld, sema.ErrNotFound, sema.ErrAttemptFinished, sema.ErrFull} {
+		// The second cause is the error of a canceled call that has also received a response.
+		for _, cause := range []error{errors.Join(own, response), errors.Join(own, response, context.Canceled)} {
+			ctx, cancel := context.WithCancelCause(t.Context())
+			cancel(cause)
+			err := apierror.FromContext(ctx)
+			if errors.Is(err, response) {
+				t.Errorf("%q matches the response", err)
+			}
+			if !errors.Is(err, context.Canceled) || !errors.Is(err, cause) || !errors.Is(err, own) {
+				t.Errorf("%q does not match the cancellation and the rest of its cause", err)
+			}
+		}
+	}
+}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/retry"
 	"github.com/semanode/sema/internal/rpcclient"
@@ -167,7 +168,7 @@ func (r *request) forward(ctx context.Context, leader sema.Leader, execute func(
 	var ended error // why the request's context ended
 	switch {
 	case ctx.Err() != nil && d.stopping.Err() == nil:
-		ended = context.Cause(ctx)
+		ended = apierror.FromContext(ctx)
 	case status.Code(err) == codes.DeadlineExceeded: // the leader can reach the deadline first
 		ended = context.DeadlineExceeded
 	}

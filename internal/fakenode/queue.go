@@ -6,6 +6,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/lease/autorenew"
 	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/internal/wire"
@@ -83,7 +84,7 @@ func (n *Node) Wait(ctx context.Context, req wire.AcquireRequest, onPosition fun
 				onPosition(place)
 			}
 		case <-ctx.Done():
-			return sema.Info{}, &sema.OutcomeUnknownError{Cause: context.Cause(ctx)}
+			return sema.Info{}, &sema.OutcomeUnknownError{Cause: apierror.FromContext(ctx)}
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/internal/wire"
 )
@@ -54,7 +55,7 @@ func (n *Node) Watch(ctx context.Context, req wire.WatchRequest, send func(wire.
 		select {
 		case <-w.wake:
 		case <-ctx.Done():
-			return context.Cause(ctx)
+			return apierror.FromContext(ctx)
 		}
 	}
 }

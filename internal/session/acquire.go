@@ -42,7 +42,7 @@ func (s *Session) Acquire(ctx context.Context, name, owner string, timeout time.
 		case errors.Is(err, sema.ErrFull): // the rejection is in the log, so the attempt cannot be granted later
 			a.end()
 			return sema.Info{}, err
-		case errors.Is(err, sema.ErrRevoked): // the resumed attempt holds a lock that cannot be renewed
+		case isCutoff(err): // the resumed attempt holds a lock that cannot be renewed
 			if undo := s.UndoAttempt(ctx, name, a.Attempt); undo != nil {
 				s.keepUnknown(name, a)
 				return sema.Info{}, unknown(undoFailed(err, undo))
@@ -56,6 +56,12 @@ func (s *Session) Acquire(ctx context.Context, name, owner string, timeout time.
 			return sema.Info{}, err
 		}
 	}
+}
+
+// isCutoff reports whether err is the rejection of a renewal after a cutoff. [sema.ErrRevoked] alone may be the
+// cause of a cancellation.
+func isCutoff(err error) bool {
+	return errors.Is(err, sema.ErrNotHeld) && errors.Is(err, sema.ErrRevoked)
 }
 
 // try sends the attempt. If a resumed attempt turns out to hold the lock, try renews it, so that the

@@ -5,6 +5,8 @@ import (
 	"reflect"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semanode/sema/internal/apierror"
 )
 
 // Await waits until a raft future completes or ctx is canceled. A stopped raft leaves some futures
@@ -18,7 +20,7 @@ func (r *Raft) Await(ctx context.Context, f raft.Future) error {
 	case err := <-answered:
 		return err
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return apierror.FromContext(ctx)
 	case <-r.cfg.Aborted:
 		return raft.ErrRaftShutdown
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/failpoint"
 )
 
@@ -97,7 +98,7 @@ func (r *Raft) TransferLeadership(ctx context.Context, to Successors) (raft.Serv
 			select {
 			case <-other.ended:
 			case <-ctx.Done():
-				return raft.Server{}, context.Cause(ctx)
+				return raft.Server{}, apierror.FromContext(ctx)
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/apierror"
 )
 
 // A filter holds the conditions of a query.
@@ -106,7 +107,7 @@ func (f *filter) matchesSummary(s *summary) bool {
 func (f *filter) eachLive(ctx context.Context, m *fsm.Machine, now int64, visit func(*fsm.Lock)) error {
 	for _, prefix := range f.prefixes {
 		if m.Locks(ctx, prefix, f.exact, f.token, f.ifMatches(now, visit)) != nil {
-			return context.Cause(ctx)
+			return apierror.FromContext(ctx)
 		}
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/apierror"
 )
 
 const (
@@ -132,7 +133,7 @@ func (r *Recorder) History(ctx context.Context, q sema.HistoryQuery, within []st
 	}
 	for _, b := range rd.selectBlocks(f) {
 		if ctx.Err() != nil {
-			return sema.History{}, context.Cause(ctx)
+			return sema.History{}, apierror.FromContext(ctx)
 		}
 		if top.full() && b.lastEnd < top.items[0].end {
 			break

@@ -8,6 +8,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/apierror"
 )
 
 // maxRanked is the number of names, and of prefixes, whose totals a ranking keeps in memory.
@@ -79,7 +80,7 @@ func (r *Recorder) Rank(ctx context.Context, q sema.HistoryQuery, within []strin
 	now := r.cfg.Now().UnixNano()
 	addLive := func(l *fsm.Lock) { addTotal(totals, totals.names, l.Part.Name, usageOf(l)) }
 	if f.eachLive(ctx, r.cfg.Machine, now, addLive) != nil || r.cfg.Machine.Waits(ctx, f.ifMatches(now, addLive)) != nil {
-		return sema.Ranking{}, context.Cause(ctx)
+		return sema.Ranking{}, apierror.FromContext(ctx)
 	}
 	onRecord := func(rec *record) {
 		if !f.matchesRecord(rec) {
@@ -105,7 +106,7 @@ func (r *Recorder) Rank(ctx context.Context, q sema.HistoryQuery, within []strin
 	}
 	for _, b := range blocks {
 		if ctx.Err() != nil {
-			return sema.Ranking{}, context.Cause(ctx)
+			return sema.Ranking{}, apierror.FromContext(ctx)
 		}
 		rd.read(b, f.wantsName, onRecord, onSummary)
 	}

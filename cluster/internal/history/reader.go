@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/host/files"
 	"github.com/semanode/sema/internal/wakeup"
 )
@@ -29,7 +30,7 @@ func (r *Recorder) startQuery(ctx context.Context) (*reader, error) {
 	case r.queries <- struct{}{}:
 		return &reader{Recorder: r}, nil
 	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+		return nil, apierror.FromContext(ctx)
 	}
 }
 

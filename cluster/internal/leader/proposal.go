@@ -9,6 +9,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/apierror"
 )
 
 // A proposal is one or more commands that go into the same log entry, in order.
@@ -120,7 +121,7 @@ func (p *proposal) resolve(results []fsm.Result, err error) {
 // queue is full.
 func (l *Leader) Submit(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	if ctx.Err() != nil { // otherwise the proposer could take the command before the caller cancels it
-		return fsm.Result{}, context.Cause(ctx)
+		return fsm.Result{}, apierror.FromContext(ctx)
 	}
 	p := newProposal(c)
 	l.env.tracer.beginQueueSpan(p, l.env.tracer.spanOf(ctx))
@@ -150,9 +151,9 @@ func (l *Leader) awaitResults(ctx context.Context, p *proposal) ([]fsm.Result, e
 	case <-p.done:
 	case <-ctx.Done():
 		if p.cancel() {
-			return nil, context.Cause(ctx)
+			return nil, apierror.FromContext(ctx)
 		}
-		return nil, &sema.OutcomeUnknownError{Cause: context.Cause(ctx)}
+		return nil, &sema.OutcomeUnknownError{Cause: apierror.FromContext(ctx)}
 	case <-l.ended:
 		if p.cancel() {
 			return nil, l.env.NotLeader()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/wire"
 )
@@ -83,7 +84,7 @@ func (l *Leader) enqueueBulk(ctx context.Context, p *proposal, cutoff <-chan tim
 	case <-cutoff:
 		return sema.ErrOverloaded
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return apierror.FromContext(ctx)
 	case <-l.ended:
 		return l.env.NotLeader()
 	}
@@ -137,7 +138,7 @@ func (r *renewal) run(ctx context.Context) {
 		p := newProposal(r.commands(holds)...)
 		switch {
 		case ctx.Err() != nil:
-			err = context.Cause(ctx)
+			err = apierror.FromContext(ctx)
 		case bulk:
 			err = r.leader.enqueueBulk(ctx, p, cutoff)
 		default:

@@ -12,6 +12,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -55,7 +56,7 @@ func (h *Hub) Watch(ctx context.Context, req wire.WatchRequest, send func(wire.E
 		case <-h.stopping:
 			err = sema.ErrClosed
 		case <-ctx.Done():
-			err = context.Cause(ctx)
+			err = apierror.FromContext(ctx)
 		}
 	}
 	return err

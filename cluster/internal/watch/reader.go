@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -71,7 +72,7 @@ func (r *reader) sendPages(ctx context.Context, restart bool) (kept bool, err er
 				time.Sleep(50 * time.Microsecond) // yield to other work
 			}
 			if ctx.Err() != nil {
-				return true, context.Cause(ctx)
+				return true, apierror.FromContext(ctx)
 			}
 		}
 	}
