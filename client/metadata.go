@@ -3,7 +3,9 @@ package client
 import (
 	"context"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
@@ -31,3 +33,26 @@ func (ownMetadata) GetRequestMetadata(ctx context.Context, _ ...string) (map[str
 }
 
 func (ownMetadata) RequireTransportSecurity() bool { return false }
+
+// withoutCallerToken removes "authorization" from the outgoing metadata of ctx. Programs set that key for their other
+// services, and a node rejects a request that has it in addition to the client's own token.
+func withoutCallerToken(ctx context.Context) context.Context {
+	md, _ := metadata.FromOutgoingContext(ctx) // a copy
+	if len(md.Get("authorization")) == 0 {
+		return ctx
+	}
+	md.Delete("authorization")
+	return metadata.NewOutgoingContext(ctx, md)
+}
+
+// invokeWithoutCallerToken is a [grpc.UnaryClientInterceptor] for a client that has its own token.
+func invokeWithoutCallerToken(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn,
+	invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	return invoke(withoutCallerToken(ctx), method, req, reply, conn, opts...)
+}
+
+// streamWithoutCallerToken is a [grpc.StreamClientInterceptor] for a client that has its own token.
+func streamWithoutCallerToken(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string,
+	open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	return open(withoutCallerToken(ctx), desc, conn, method, opts...)
+}
