@@ -17,7 +17,7 @@ import pytest
 from support import PATIENCE, cut, eventually
 
 import semanode
-from semanode import _assignment, _spread, fence
+from semanode import _assignment, _process_tag, _spread, fence
 from semanode._blocks._caller import running_loop
 from semanode._runtime import _clock, _log, _timeouts
 from semanode.testing import FakeCluster
@@ -130,7 +130,7 @@ class Holder:
 async def holder(request, name, monkeypatch):
     monkeypatch.setattr(_timeouts, "SPREAD_INTERVAL", 0.01)
     keys = ["0" * 16, "1" * 16]
-    members = {key: _assignment.member_owner("worker", key) for key in keys}
+    members = {key: _assignment.member_owner("worker", key + str(_process_tag.own() or "")) for key in keys}
     shares = _assignment.assign(["0"], set(members.values()))
     keys.sort(key=lambda key: len(shares[members[key]]))  # the second worker gets the shard
     holder = Holder(request.param, name)

@@ -14,7 +14,7 @@ from semanode._blocks._caller import Caller, Entry, in_inherited_context
 from semanode._blocks._cancel import deliver_cancellation
 from semanode._errors import LockLost, NotHeld, StaleToken
 from semanode._leases._lease import Lease
-from semanode._runtime import _log, _native
+from semanode._runtime import _clock, _log, _native
 from semanode._runtime._promise import Promise
 
 T = TypeVar("T")
@@ -119,7 +119,7 @@ class Work(Generic[T]):
         self._detect_cleanup()
         if not self._cleanup and any(lease.lost for lease in self._state.leases):
             # After an await has raised, Python hides the exceptions that outer coroutines handle until the next await.
-            await asyncio.sleep(0)
+            await _clock.sleep(0)
             self._detect_cleanup()
         try:
             return await self._run()
