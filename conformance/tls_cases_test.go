@@ -65,6 +65,7 @@ var tlsCases = []tlsCase{
 	{name: "comment", issue: issuedBy(nil, nil), encode: replacing("-----BEGIN", "# Zürich\n-----BEGIN")},
 	{name: "byte order mark", issue: issuedBy(nil, nil), encode: replacing("-----BEGIN", "\ufeff-----BEGIN")},
 	{name: "UTF-16", issue: issuedBy(nil, nil), encode: toUTF16},
+	{name: "joined without a newline", issue: issuedBy(nil, nil), encode: joinedWithoutNewline},
 
 	// Host names that Go accepts.
 	{name: "host name", hosts: []string{"localhost"}, host: "localhost"},
@@ -163,6 +164,9 @@ func withEd25519Key(c *certificate) {
 func replacing(old, replacement string) func([]byte) []byte {
 	return func(file []byte) []byte { return bytes.ReplaceAll(file, []byte(old), []byte(replacement)) }
 }
+
+// joinedWithoutNewline returns a bundle of two copies of a file that lacks its final newline.
+func joinedWithoutNewline(file []byte) []byte { return bytes.Repeat(bytes.TrimSpace(file), 2) }
 
 // toUTF16 encodes ASCII as the redirection of Windows PowerShell does.
 func toUTF16(file []byte) []byte {

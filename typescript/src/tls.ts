@@ -12,6 +12,8 @@ export interface Pem {
 }
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
+/** The end of a file without a final newline, directly followed by the next file of a bundle. */
+const MISSING_NEWLINE = /^-----END CERTIFICATE-----(?=-----BEGIN )/gm;
 const HOST_NAME = /^[\w-]+(\.[\w-]+)*$/;
 const SERVER_USAGE = "1.3.6.1.5.5.7.3.1";
 /** OpenSSL's trust settings for SERVER_USAGE in DER. They follow the certificate in a TRUSTED CERTIFICATE block. */
@@ -29,7 +31,8 @@ export function secureContext(pem: Pem): SecureContext {
   for (const [name, text] of Object.entries(pem)) {
     if (text !== undefined && !text.includes("-----END ")) throw new Error(`${name} contains no PEM data`);
   }
-  return createSecureContext({ ...pem, ca: pem.ca && trustAnchors(pem.ca) });
+  const bundle = pem.ca?.replace(MISSING_NEWLINE, "$&\n");
+  return createSecureContext({ ...pem, ca: bundle && trustAnchors(bundle) });
 }
 
 /** Returns when the next intermediate of a CA bundle expires, so that a context must be created again without it. */

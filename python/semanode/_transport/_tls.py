@@ -21,6 +21,7 @@ from semanode._errors import InvalidRequest
 from semanode._transport import _host_names
 
 _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----")
+_MISSING_NEWLINE = re.compile(r"^-----END CERTIFICATE-----(?=-----BEGIN )", re.MULTILINE)  # between joined files
 _real_time = partial(time.time)  # libraries that freeze time do not replace this
 
 
@@ -111,6 +112,7 @@ def _trusting(ca: Path, now: float) -> ssl.SSLContext:
         return _new_context(cafile=ca)
 
     pem = re.sub(r"\r\n?", "\n", text).encode("ascii", errors="ignore").decode()
+    pem = _MISSING_NEWLINE.sub("\\g<0>\n", pem)
     if "-----BEGIN " not in pem:
         raise ValueError("ca contains no PEM certificate")
     context = _new_context(cadata=pem)
