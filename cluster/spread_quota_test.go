@@ -72,7 +72,10 @@ func TestSpreadFitsRecipeQuotas(t *testing.T) {
 			f.requireEvenShares("a rolling restart")
 
 			for line := range strings.Lines(f.log.String()) {
-				if !strings.Contains(line, "requests per second") { // a burst of handovers may exceed the rate briefly
+				exceedsRate := strings.Contains(line, "requests per second") // a burst of handovers may do that briefly
+				// The lists differ for five TTLs, and a worker warns of that after three.
+				waitsForOtherList := !slices.Equal(c.newShards, oldShards) && strings.Contains(line, "has another list")
+				if !exceedsRate && !waitsForOtherList {
 					t.Errorf("a worker has warned: %s", line)
 				}
 			}
