@@ -51,12 +51,15 @@ func TestFencingProgramsAreCopiesOfTestedOnes(t *testing.T) {
 		rulesPage:                           true,
 	}
 	tested := firstBlockOfEachLanguage(read(t, "docs/guides/fencing.md"))
+	checkpointTests := read(t, "fence/postgrestest/checkpoint_recipe_test.go") // they also pause the holder
 	for _, page := range append(documentation(t), "python/README.md", "typescript/README.md") {
 		if hasOwnTests[filepath.ToSlash(page)] {
 			continue
 		}
 		for _, block := range codeBlock.FindAllString(read(t, page), -1) {
-			if tokenCheck.MatchString(block) && block != tested[language(block)] {
+			code := strings.TrimPrefix(strings.Trim(block, "`\n"), "go\n")
+			isTested := block == tested[language(block)] || strings.Contains(checkpointTests, code)
+			if tokenCheck.MatchString(block) && !isTested {
 				t.Errorf("%s has a fencing program that is not the first of its language in docs/guides/fencing.md:\n%s", page, block)
 			}
 		}
