@@ -30,14 +30,20 @@ type Watcher interface {
 
 // Candidate is a [Client] with [FeatureCampaign].
 type Candidate interface {
-	// Campaign performs an OpCampaign until SIGTERM or until ctx is done, and returns why it ended. The driver then exits.
-	Campaign(ctx context.Context, a *Acquisition) error
+	// Campaign performs an OpCampaign, and returns why it ended. The driver then exits.
+	Campaign(a *Acquisition) error
 }
 
 // Worker is a [Client] with [FeatureSpread].
 type Worker interface {
-	// Spread is like [Candidate.Campaign] for an OpSpread.
-	Spread(ctx context.Context, a *Acquisition) error
+	// Spread performs an OpSpread, and returns why it ended. The driver then exits.
+	Spread(cmd Command, emit func(Event)) error
+}
+
+// CleanupWorker is a [Worker] with [FeatureCleanup].
+type CleanupWorker interface {
+	// SpreadWithCleanup is like [Worker.Spread], for a command whose block cleans up.
+	SpreadWithCleanup(a *Acquisition) error
 }
 
 // Resumer is a [Client] with [FeatureResume].
@@ -67,7 +73,11 @@ type Acquisition struct {
 	Member string
 
 	emit func(Event)
+	ctx  context.Context
 }
+
+// Context returns the context of a campaign or a spread, which OpShutdown cancels. It is nil for an OpAcquire.
+func (a *Acquisition) Context() context.Context { return a.ctx }
 
 // Emit sends an event with the ID of the command.
 func (a *Acquisition) Emit(event Event) {
@@ -147,7 +157,7 @@ func (l *loop) execute(in io.Reader) error {
 		case OpCampaign:
 			l.running[cmd.ID] = l.campaign(cmd, l.clients[cmd.Client].(Candidate).Campaign)
 		case OpSpread:
-			l.running[cmd.ID] = l.campaign(cmd, l.clients[cmd.Client].(Worker).Spread)
+			l.running[cmd.ID] = l.campaign(cmd, spreadOf(l.clients[cmd.Client], cmd.Block))
 		case OpRelease:
 			l.running[cmd.ID].leave()
 		case OpCancel:
@@ -195,11 +205,19 @@ func (l *loop) shutdown() (err error) {
 // controls end a running acquisition. Both functions may be called repeatedly.
 type controls struct{ cancel, leave func() }
 
+// spreadOf returns the function with which a client performs an OpSpread.
+func spreadOf(client Client, block Block) func(*Acquisition) error {
+	if block.CleansUp() {
+		return client.(CleanupWorker).SpreadWithCleanup
+	}
+	return func(a *Acquisition) error { return client.(Worker).Spread(a.Command, a.emit) }
+}
+
 // campaign starts an OpCampaign or an OpSpread.
-func (l *loop) campaign(cmd Command, run func(context.Context, *Acquisition) error) controls {
+func (l *loop) campaign(cmd Command, run func(*Acquisition) error) controls {
 	ctx, cancel := context.WithCancel(context.Background())
 	leave := make(chan struct{}, 1)
-	l.runs.Go(func() { l.result <- run(ctx, &Acquisition{Command: cmd, Leave: leave, emit: l.emit}) })
+	l.runs.Go(func() { l.result <- run(&Acquisition{Command: cmd, Leave: leave, emit: l.emit, ctx: ctx}) })
 	if cmd.Block.CleansUp() {
 		return controls{cancel: cancel, leave: sync.OnceFunc(func() { close(leave) })}
 	}

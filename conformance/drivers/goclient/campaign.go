@@ -15,8 +15,8 @@ import (
 )
 
 // Campaign implements [protocol.Candidate] with the loop of the manual's recipe.
-func (c goClient) Campaign(ctx context.Context, a *protocol.Acquisition) error {
-	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
+func (c goClient) Campaign(a *protocol.Acquisition) error {
+	ctx, stop := signal.NotifyContext(a.Context(), syscall.SIGTERM)
 	defer stop()
 	opts := client.LockOptions{Owner: a.Owner, Timeout: a.TTL.Duration(), WindDown: a.WindDown.Duration()}
 	election, err := c.client.CampaignOnDemand(ctx, a.Name, opts)
