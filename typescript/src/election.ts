@@ -122,7 +122,7 @@ export class Candidate implements Election {
     if (this.#term?.held) stop(this.#term, reason);
   }
 
-  /** Returns how long the running acquire has waited, or 0 if there is none. */
+  /** Returns for how many milliseconds the running acquire has waited, or 0 if there is none. */
   waitTime(): number {
     return this.#waitingSince === undefined ? 0 : monotonic() - this.#waitingSince;
   }
