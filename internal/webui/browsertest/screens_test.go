@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -46,6 +47,9 @@ type scene struct {
 	next       string
 	height     int64  // of the screenshot, if more than one screen
 	click      string // script to run before the screenshot
+
+	// intercept, if set, gets each request first, and reports whether it has responded.
+	intercept func(http.ResponseWriter, *http.Request) bool
 }
 
 func (s scene) serve(t *testing.T) string {
@@ -84,7 +88,11 @@ func (s scene) serve(t *testing.T) string {
 		mux.Handle("/", webui.Handler())
 		mux.Handle("/v1/", respond(401, refusal("UNAUTHENTICATED", "the request has no access token")))
 	}
-	server := httptest.NewServer(mux)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if s.intercept == nil || !s.intercept(w, r) {
+			mux.ServeHTTP(w, r)
+		}
+	}))
 	t.Cleanup(server.CloseClientConnections)
 	return server.URL
 }
@@ -171,6 +179,10 @@ func TestScreens(t *testing.T) {
 	for i := range 2500 {
 		many = append(many, hold(fmt.Sprintf("job/%05d", i), fmt.Sprintf("worker-%d", i%40), time.Duration(i)*time.Second, time.Minute))
 	}
+	shards := slices.Concat(many[:200],
+		cannedLocks(cannedHolder("crashed", -time.Minute), numbered("job/old-%d", 3)...),
+		cannedLocks(cannedHolder("feed-worker-2xkqz:1", time.Minute), numbered("feeds/shards/a%d", 32)...),
+		cannedLocks(cannedHolder("feed-worker-m7wdr:1", time.Minute), numbered("feeds/shards/b%d", 32)...))
 	deploy := hold("env/prod", "ci-runner-17", 4*time.Minute, 52*time.Second)
 	deploy["holders"].([]object)[0]["also"] = []object{{"name": "runners", "permits": 8}, {"name": "schema", "shared": true}}
 	deploy["holders"].([]object)[0]["cutoff"] = object{"reason": "revoked", "at": ago(-time.Minute), "renewableFor": "1m0s"}
@@ -198,7 +210,8 @@ func TestScreens(t *testing.T) {
 		"details":    {status: healthy, semaphores: busy, ended: ended, click: `document.querySelectorAll('.toggle').forEach((b) => b.click())`},
 		"multi":      {status: healthy, semaphores: multi, click: `document.querySelectorAll('.toggle').forEach((b) => b.click())`},
 		"empty":      {status: healthy},
-		"many":       {status: healthy, semaphores: many, click: `document.getElementById('more').scrollIntoView()`},
+		"many":       {status: healthy, semaphores: many, query: "?prefix=job/", click: `document.getElementById('more').scrollIntoView()`},
+		"groups":     {status: healthy, semaphores: append(shards, busy...), click: `document.querySelector('.group .toggle').click()`},
 		"long": {status: object{"nodes": []object{node("n1", "leader", 182734)}}, ended: []object{{"name": long, "owner": long, "holderToken": "1", "forced": true, "at": ago(0)}},
 			semaphores: []object{hold(long, long, time.Minute, time.Minute, long), hold("<b>bold</b>", "\u202eevil<img src=x onerror=alert(1)>", time.Minute, time.Minute), hold("short", "", 0, 0)},
 			click:      `document.querySelectorAll('.toggle')[0].click()`},

@@ -101,6 +101,7 @@ func randomLane(r *rand.Rand, name string) lane {
 // measureTimeline describes the boxes that overlap or leave the figure, and adds up what each lane draws and counts.
 const measureTimeline = `(() => {
 	const tolerance = 0.1; // the browser rounds positions to 1/64 of a pixel
+	document.getElementById('legend').scrollIntoView(); // otherwise the axis floats above the lanes
 	const figure = document.getElementById('timeline-figure').getBoundingClientRect();
 	const boxOf = (e) => {
 		if (!e.matches('.axis > *')) return e.getBoundingClientRect();
@@ -173,6 +174,16 @@ func TestTimelineCountsWhatDoesNotFit(t *testing.T) {
 	// Consecutive locks stay on one track, and neither an expiry nor a long lock is lost among the short ones.
 	p.shows(`.lane:has([title^="rate/"]) .track:only-child:has(.expired)`, "next")
 	p.checkTimeline(lanes)
+}
+
+func TestAxisStaysInSight(t *testing.T) {
+	t.Parallel()
+	s := timelineScene(crowdedLanes()...)
+	p := open(t, s.serve(t)+s.query, chromedp.EmulateViewport(1200, 400))
+	p.until(`document.querySelector('#timeline .lane')`)
+	p.do(chromedp.Evaluate[chromedp.Void](`document.getElementById('timeline').scrollIntoView()`))
+	p.until(`document.getElementById('timeline').getBoundingClientRect().bottom > innerHeight`)
+	p.until(`document.elementFromPoint(innerWidth / 2, innerHeight - 10).closest('.axis')`)
 }
 
 func TestGeneratedTimelinesHaveNoOverlap(t *testing.T) {

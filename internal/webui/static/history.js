@@ -1,7 +1,7 @@
 // @ts-check
 // The history view: a timeline, and a table with the same locks as text.
 
-import { get } from './api.js';
+import { get, hiddenName } from './api.js';
 import { byID, cell, commas, element, isolated, plural, readable, tableRow } from './dom.js';
 import { drawCoverage, parameters, read, run } from './query.js';
 import { nameLink, usageLink } from './route.js';
@@ -193,7 +193,7 @@ function recordSpan({ parts, token, owner, identity, waited, grantedAt, duration
     preciseDuration(held),
     [element('span', `outcome ${kind}`, ending), element('small', '', end === 'held' ? '' : timestamp(granted + held)), element('small', '', blocking)],
   );
-  const lanes = parts.map(({ name }) => name).filter((name) => (exact ? name === prefix : name.startsWith(prefix) && name !== '(hidden)'));
+  const lanes = parts.map(({ name }) => name).filter((name) => (exact ? name === prefix : name.startsWith(prefix) && name !== hiddenName));
   const title = `${readable(owner)}, token ${token}: granted ${timestamp(granted)}, held for ${preciseDuration(held)}, ${ending}${blocking && `, ${blocking}`}`;
   return { lanes, kind, label: owner, title, requested: granted - wait, granted, ended: granted + held, blocked, row };
 }

@@ -1,9 +1,26 @@
 // @ts-check
-// Describes the TTL and the last renewal of a holder.
+// Describes the TTL and the last renewal of a holder, and whether they are still known.
 
-import { between, duration, parseDuration, preciseDuration } from './time.js';
+import { between, duration, now, parseDuration, preciseDuration } from './time.js';
 
 /** @import { Holder } from './api.js' */
+
+const checkWithin = 8000; // allows for two polls
+
+/**
+ * Returns for how long a holder may have expired or renewed unnoticed, in ms, or a negative number. The watch reports
+ * neither, so a poll must check each holder that is past its last known expiry. Even an expired one can renew.
+ * @param {Holder} holder
+ */
+function inDoubtFor({ expiresAt, checkedAt = 0 }) {
+  return expiresAt ? now() - Math.max(Date.parse(expiresAt), checkedAt) : -Infinity;
+}
+
+/** @param {Holder} holder */
+export const needsCheck = (holder) => Boolean(holder.expired) || inDoubtFor(holder) >= 0;
+
+/** Reports whether the check of a holder is so late that its state is unknown. @param {Holder} holder */
+export const isUnchecked = (holder) => inDoubtFor(holder) > checkWithin;
 
 /** Returns "" for a lock without a TTL. @param {Holder} holder */
 export const ttlOf = ({ expiresAt, timeout }) => (expiresAt ? preciseDuration(parseDuration(timeout)) : '');
@@ -17,6 +34,9 @@ export function sinceRenewal({ createdAt, updatedAt }) {
 /** Returns a text such as "TTL 30 s · renewed 7 s ago". @param {Holder} holder */
 export function leaseText(holder) {
   const ttl = ttlOf(holder);
+  if (isUnchecked(holder)) {
+    return `TTL ${ttl} · last renewal unknown`;
+  }
   const age = sinceRenewal(holder);
   return `${ttl ? `TTL ${ttl}` : 'no TTL'} · ${age ? `renewed ${age} ago` : 'never renewed'}`;
 }

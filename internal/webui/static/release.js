@@ -4,7 +4,7 @@
 import { get, post, Refusal } from './api.js';
 import { byID, readable, setText } from './dom.js';
 import { sinceRenewal, ttlOf } from './lease.js';
-import { between, clock, duration, lastLeaseEnd } from './time.js';
+import { between, duration, lastLeaseEnd, timestamp } from './time.js';
 
 /** @import { Holder, Semaphore } from './api.js' */
 
@@ -106,9 +106,9 @@ async function follow(name, token, signal) {
       if (!holder) {
         [done, text] = [true, 'Done. This holder no longer holds the lock.'];
       } else if (holder.finished) {
-        text = `The holder has released the lock. Its minimum hold time lasts until ${clock(holder.expiresAt ?? 0)}.`;
+        text = `The holder has released the lock. Its minimum hold time lasts until ${timestamp(holder.expiresAt ?? 0)}.`;
       } else {
-        text = `Revoked. Waiting for the holder to release the lock, or for its TTL to expire by ${clock(lastLeaseEnd(holder, holder.expiresAt ?? ''))}. It stays revoked if you close this dialog.`;
+        text = `Revoked. Waiting for the holder to release the lock, or for its TTL to expire by ${timestamp(lastLeaseEnd(holder, holder.expiresAt ?? ''))}. It stays revoked if you close this dialog.`;
       }
     } catch (error) {
       text = `Revoked, but the lock may still be held. Retrying the check, which failed: ${/** @type {Error} */ (error).message}`;

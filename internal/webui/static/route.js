@@ -1,6 +1,7 @@
 // @ts-check
 // The query string selects the view and its filters, so that every view has a URL that can be shared.
 
+import { hiddenName } from './api.js';
 import { element, isolated } from './dom.js';
 
 /** @import { Usage } from './api.js' */
@@ -40,7 +41,7 @@ export function link(to, ...children) {
 export const historyOf = (name, isPrefix = false) => ({ view: 'history', prefix: name, exact: isPrefix ? '' : 'true' });
 
 /** Returns a link to the history of a name, unless the user may not read the name. @param {string} name */
-export const nameLink = (name) => (name === '(hidden)' ? isolated(name) : link(historyOf(name), isolated(name)));
+export const nameLink = (name) => (name === hiddenName ? isolated(name) : link(historyOf(name), isolated(name)));
 
 /** Returns a link to the history of the name or prefix of a total. @param {Usage} usage @param {Route} [filters] */
 export function usageLink({ name, prefix }, filters = {}) {

@@ -65,15 +65,6 @@ export function lastLeaseEnd({ cutoff, timeout }, expiresAt) {
   return !cutoff || cutoff.renewableFor === '0s' ? current : Math.max(current, Date.parse(cutoff.at) + parseDuration(timeout));
 }
 
-const sameDay = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium' });
-const anyDay = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'medium' });
-
-/** The time of day, with the date unless it is today. @param {string | number} time */
-export function clock(time) {
-  const date = new Date(time);
-  return (date.toDateString() === new Date().toDateString() ? sameDay : anyDay).format(date);
-}
-
 /** @param {number} n */
 const pad = (n) => String(n).padStart(2, '0');
 
@@ -83,10 +74,14 @@ function offset(time) {
   return `${minutes < 0 ? '-' : '+'}${pad(Math.floor(Math.abs(minutes) / 60))}:${pad(Math.abs(minutes) % 60)}`;
 }
 
-export const zoneName = sameDay.resolvedOptions().timeZone;
+export const zoneName = new Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 /** Names the browser's time zone, in which all times are displayed. */
 export const zone = (time = now()) => (zoneName === 'UTC' ? zoneName : `${zoneName} (UTC${offset(time)})`);
 
-/** Formats a time as "2006-01-02 15:04:05" in the browser's time zone. @param {number} time */
-export const timestamp = (time) => new Date(time - new Date(time).getTimezoneOffset() * 60_000).toISOString().slice(0, 19).replace('T', ' ');
+/** Formats a time as "2006-01-02 15:04:05" in the browser's time zone. @param {string | number} time */
+export function timestamp(time) {
+  const date = new Date(time);
+  const shifted = new Date(date.getTime() - date.getTimezoneOffset() * 60_000);
+  return shifted.toISOString().slice(0, 19).replace('T', ' ');
+}

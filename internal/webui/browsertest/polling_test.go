@@ -1,0 +1,140 @@
+package browsertest_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
+)
+
+// pagedServer lists its locks in pages as a node does, and counts the requests.
+type pagedServer struct {
+	locks    []object // sorted by name
+	noWatch  bool
+	requests atomic.Int64
+	statuses atomic.Int64
+}
+
+func (s *pagedServer) intercept(w http.ResponseWriter, r *http.Request) bool {
+	s.requests.Add(1)
+	switch r.URL.Path {
+	case "/v1/status":
+		s.statuses.Add(1)
+	case "/v1/watch":
+		if s.noWatch {
+			http.NotFound(w, r)
+			return true
+		}
+	case "/v1/list":
+		start, _ := slices.BinarySearchFunc(s.locks, r.FormValue("after")+"\x00", func(lock object, name string) int {
+			return strings.Compare(lock["name"].(string), name)
+		})
+		end := min(start+sema.DefaultPageSize, len(s.locks))
+		page := object{"semaphores": s.locks[start:end]}
+		if end < len(s.locks) {
+			page["next"] = s.locks[end-1]["name"]
+		}
+		_ = json.NewEncoder(w).Encode(page) // fails if the poll was canceled
+		return true
+	}
+	return false
+}
+
+func (s *pagedServer) serve(t *testing.T) string {
+	return scene{status: incident().status, semaphores: s.locks, intercept: s.intercept}.serve(t)
+}
+
+// However many locks need a check, a tab sends at most three requests per second. A slow machine only lowers the rate.
+func TestRequestRateIsBounded(t *testing.T) {
+	t.Parallel()
+	var locks []object
+	owners := numbered("worker-%02d", 90) // in their order, the first rows come from every page
+	for i, name := range numbered("account/%04d", 9000) {
+		locks = append(locks, cannedLocks(cannedHolder(owners[i%len(owners)], time.Second), name)...)
+	}
+	for name, query := range map[string]string{"folded": "", "scattered": "?sort=owner"} {
+		t.Run(name, func(t *testing.T) {
+			s := pagedServer{locks: locks}
+			p := open(t, s.serve(t)+query)
+			p.shows("#connection", "Live")
+
+			began := time.Now()
+			before := s.requests.Load()
+			lastStatus := s.statuses.Load() + 7
+			testutil.Until(t, "the status has been polled repeatedly", func() bool { return s.statuses.Load() >= lastStatus })
+			if rate := float64(s.requests.Load()-before) / time.Since(began).Seconds(); rate > 3 {
+				t.Errorf("got %.1f requests per second, want at most 3", rate)
+			}
+			p.hasTotals("9,000? 0 0+ 0")
+		})
+	}
+}
+
+// The checks take turns, so the locks that always need one do not hide an expiry after them.
+func TestChecksReachLastPage(t *testing.T) {
+	t.Parallel()
+	renewing := cannedLocks(cannedHolder("alice", time.Millisecond), numbered("account/%03d", 500)...)
+	s := pagedServer{locks: append(slices.Clone(renewing), cannedLocks(cannedHolder("bob", -time.Second), "account/z")...)}
+	watched := append(renewing, cannedLocks(cannedHolder("bob", time.Millisecond), "account/z")...)
+	p := open(t, scene{status: incident().status, semaphores: watched, intercept: s.intercept}.serve(t))
+	p.until(`/^1\D?$/.test(document.getElementById('total-expired').textContent)`)
+}
+
+// Without a watch, the UI skips most of a large group to reach the names after it.
+func TestPollSkipsLargeGroup(t *testing.T) {
+	t.Parallel()
+	names := slices.Concat(numbered("account/%04d", 5000), numbered("job/%d", 10))
+	s := pagedServer{locks: cannedLocks(cannedHolder("alice", time.Hour), names...), noWatch: true}
+	p := open(t, s.serve(t))
+	p.shows(group("job/"), "10 locks")
+	p.shows(group("account/"), "300+ locks", "0+ expired")
+	p.hasTotals("310+ 0+ 0+ 0")
+	p.shows("#partial", "only the locks that this tab has loaded")
+}
+
+// hideTab makes the page believe that it is hidden. It records the requests from then on, and counts the ticks of the
+// slowest timer that polls.
+const hideTab = `(() => {
+	const {fetch, setTimeout} = window;
+	Object.assign(window, {sent: [], ticks: 0});
+	window.fetch = (url, options) => (sent.push(url), fetch(url, options));
+	window.setTimeout = (run, delay) => setTimeout(() => { ticks += delay === 3000; run() }, delay);
+	window.setHidden = (value) => {
+		Object.defineProperty(document, 'hidden', {value, configurable: true});
+		document.dispatchEvent(new Event('visibilitychange'));
+	};
+	setHidden(true);
+})()`
+
+// A hidden tab sends nothing, even with an open dialog and a broken watch. It catches up when it is shown again.
+func TestHiddenTabSendsNoRequests(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	c.hold(c.client(0), "nightly", "alice")
+	p := open(t, c.url(0))
+	p.press(row("nightly") + " button")
+	p.press(details("nightly") + " .primary")
+	p.shows("#connection", "Live")
+
+	p.do(chromedp.Evaluate[chromedp.Void](hideTab))
+	c.all[0].Kill()
+	c.start(0)
+	c.hold(c.client(0), "later", "bob")
+	p.until(`ticks >= 2`)
+	sent, err := chromedp.Run(p.ctx, chromedp.Evaluate[[]string](`sent`))
+	if err != nil || len(sent) > 0 {
+		t.Errorf("got the requests %q, %v; want none", sent, err)
+	}
+
+	p.do(chromedp.Evaluate[chromedp.Void](`setHidden(false)`))
+	p.shows("#connection", "Live")
+	p.hasTotals("2 0 0 0")
+}
