@@ -36,6 +36,15 @@ func (n *Node) openHistory(record datadir.BootstrapRecord) error {
 	return nil
 }
 
+// historyWarnings warns if the history may have lost the record of last night's job to its size limit.
+func (n *Node) historyWarnings() []string {
+	if !n.history.Stats.TooSmall.Load() {
+		return nil
+	}
+	return []string{"the history is full, and has deleted records of the last day: " +
+		"raise --history-size (Config.HistorySize), or accept that with --history-age 24h (Config.HistoryAge)"}
+}
+
 // historyDir returns the directory for the history files, or nil if history is off.
 func (n *Node) historyDir() files.FS {
 	if n.cfg.NoHistory {

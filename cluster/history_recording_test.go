@@ -82,6 +82,38 @@ func TestHistoryIsDeletedBeforeDiskIsFull(t *testing.T) {
 	})
 }
 
+func TestFullHistoryWarnsUntilItsSizeIsRaised(t *testing.T) {
+	testutil.Slow(t)
+	simulate(t, func(t *testing.T) {
+		const warning = "the history is full"
+		h := startDiskHarness(t, 1, func(c *cluster.Config) { c.HistorySize = 1_000_000 })
+		n := h.leader()
+		lockAccounts := func(rounds int) {
+			for i := range 100 * rounds {
+				name := fmt.Sprint("account/", i%100)
+				acquire(t, n, name, strings.Repeat("x", sema.MaxOwnerBytes), time.Minute)
+				testutil.Must(t, n.Release(testContext(t), name))
+			}
+			time.Sleep(61 * time.Second) // until the records are written
+		}
+		lockAccounts(5)
+		if got := statusWarnings(t, n); got != "" {
+			t.Errorf("nothing was deleted, but the status has the warnings %q", got)
+		}
+
+		lockAccounts(40)
+		if got := statusWarnings(t, n); !strings.Contains(got, warning) {
+			t.Errorf("the status has the warnings %q, want %q", got, warning)
+		}
+		h.awaitLog(warning)
+
+		h.restartWith("n1", func(c *cluster.Config) { c.HistorySize = 2_000_000 })
+		if got := statusWarnings(t, h.leader()); got != "" {
+			t.Errorf("the size was raised, but the status has the warnings %q", got)
+		}
+	})
+}
+
 func TestLeaderLogsExpiries(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {

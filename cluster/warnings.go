@@ -16,7 +16,7 @@ const warningPeriod = time.Second
 // its remedy, and keeps the same text for as long as it applies. Every status request calls warnings, so it must be cheap.
 func (n *Node) warnings() []string {
 	return slices.Concat(n.peersWarnings(), n.certificateWarnings(), n.loadWarnings(), n.clockTokensWarnings(),
-		n.commitStallWarnings())
+		n.commitStallWarnings(), n.historyWarnings())
 }
 
 // peersWarnings warns if this node would bootstrap a second cluster after losing its disk.

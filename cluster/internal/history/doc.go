@@ -4,8 +4,9 @@
 // The state machine passes ended locks to a bounded inbox. A background writer decides whether each gets a
 // record or is added to a summary (policy.go), and appends blocks of both (block.go) to the files of two
 // streams (store.go). The quiet stream has the records of names that stay within their allowance. The busy
-// stream has everything else and its own share of the space, so a busy name cannot displace a quiet one. Waits that
-// end without a grant are always summarized.
+// stream has everything else. Each stream has its own share of the space, and exceeds it only while the other leaves
+// space free (retention.go), so a busy name cannot displace a quiet one. Waits that end without a grant are always
+// summarized.
 //
 // The manifest (manifest.go) commits the blocks, together with the log index up to which they are complete.
 // After a restart, the recorder ignores the entries up to that index and records the later ones again.

@@ -127,11 +127,12 @@ func (rd *reader) coverage(f *filter) sema.HistoryCoverage {
 		}
 	}
 	age := rd.cfg.MaxAge.String()
-	if day := 24 * time.Hour; rd.cfg.MaxAge > day && rd.cfg.MaxAge%day == 0 {
+	if rd.cfg.MaxAge > day && rd.cfg.MaxAge%day == 0 {
 		age = fmt.Sprintf("%d days", rd.cfg.MaxAge/day)
 	}
 	c.Rules = append(slices.Clone(summaryRules), fmt.Sprintf("Records are deleted after %s, or when they exceed %.4g MB. "+
-		"Summaries and the records of busy names and prefixes have a separate quarter of that space.", age, float64(rd.cfg.MaxBytes)/1e6))
+		"Summaries and the records of busy names and prefixes get a quarter of that space, and other records the rest. "+
+		"Each kind can also use what the other leaves free.", age, float64(rd.cfg.MaxBytes)/1e6))
 	return c
 }
 

@@ -55,6 +55,7 @@ type Stats struct {
 	Recorded, Summarized atomic.Uint64 // locks
 	Dropped              atomic.Uint64 // locks that were lost to an overflow or to the disk
 	Bytes                atomic.Int64  // the current size of the files
+	TooSmall             atomic.Bool   // the size limit has deleted quiet records of the last day
 }
 
 // A Recorder is the history of one node. It is safe for concurrent use.
@@ -385,6 +386,7 @@ func (r *Recorder) flush(always bool) {
 	r.gaps = s.Gaps
 	r.blocks = [streams][]*block{slices.Clip(s.blocks[quiet]), slices.Clip(s.blocks[busy])}
 	r.mu.Unlock()
-	r.Stats.Bytes.Store(s.size(quiet) + s.size(busy))
+	r.Stats.Bytes.Store(s.totalSize())
+	r.Stats.TooSmall.Store(s.tooSmall())
 	s.commit()
 }

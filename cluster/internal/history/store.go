@@ -53,26 +53,15 @@ type store struct {
 	appendTill [streams]time.Time // when the newest file stops taking blocks
 	lastNumber uint64
 	changed    bool // since the manifest was written
+
+	// displacedUntil is the end of the last quiet record that the size limit has deleted. It is not stored, so that a
+	// restart with a higher limit resets it.
+	displacedUntil int64
 }
 
 func (s *store) addGap(from, to int64, reason string) {
 	s.Gaps = withGap(s.Gaps, lostBlocks(from, to, reason))
 	s.changed = true
-}
-
-// limit returns a stream's share of the size limit.
-func (s *store) limit(stream int) int64 {
-	if stream == busy {
-		return s.cfg.MaxBytes / 4
-	}
-	return s.cfg.MaxBytes / 4 * 3
-}
-
-func (s *store) size(stream int) (size int64) {
-	for _, f := range s.Files[stream] {
-		size += max(f.Size, minFileCost)
-	}
-	return size
 }
 
 // load reads the manifest and the block headers. It returns the reason for a gap between them and the node's
@@ -233,7 +222,7 @@ func (s *store) append(stream int, b block) bool {
 	}
 	list := s.Files[stream]
 	now := s.cfg.Now()
-	if len(list) == 0 || !now.Before(s.appendTill[stream]) || list[len(list)-1].Size >= s.limit(stream)/filesPerStream {
+	if len(list) == 0 || !now.Before(s.appendTill[stream]) || list[len(list)-1].Size >= s.share(stream)/filesPerStream {
 		s.lastNumber++
 		list = append(list, &file{Name: fileName(stream, s.lastNumber), From: b.firstEnd, To: b.lastEnd})
 		s.appendTill[stream] = now.Add(s.cfg.MaxAge / filesPerStream)
@@ -259,33 +248,6 @@ func (s *store) append(stream int, b block) bool {
 	s.blocks[stream] = append(s.blocks[stream], &b)
 	s.changed = true
 	return true
-}
-
-// trim deletes the files that exceed the limits, and those whose space the Raft log may soon need.
-func (s *store) trim() {
-	oldest := s.cfg.Now().Add(-s.cfg.MaxAge).UnixNano()
-	for stream := range streams {
-		for len(s.Files[stream]) > 0 && (s.size(stream) > s.limit(stream) || s.Files[stream][0].To < oldest) {
-			s.addGap(0, s.deleteOldest(stream).To, reasonRetention)
-		}
-	}
-	spare := s.cfg.Spare()
-	for _, stream := range []int{busy, quiet} {
-		for spare < 0 && len(s.Files[stream]) > 0 {
-			f := s.deleteOldest(stream)
-			s.warn.Warn("deleted history file because the disk is low on space", "file", f.Name)
-			s.addGap(0, f.To, reasonDisk)
-			spare += f.Size
-		}
-	}
-}
-
-func (s *store) deleteOldest(stream int) *file {
-	f := s.Files[stream][0]
-	s.remove(f.Name)
-	s.Files[stream] = s.Files[stream][1:]
-	s.blocks[stream] = s.blocks[stream][f.blocks:]
-	return f
 }
 
 // commit writes the manifest if it has changed. If that fails, a restart resumes from the previous one.

@@ -39,6 +39,7 @@ func down(n *node) {
 func emptyDisk(n *node) { *n = node{ID: n.ID, Voter: n.Voter, State: "follower"} }
 func nonVoter(n *node)  { n.Voter = false }
 
+func fullHistory(n *node)   { n.Warnings = "the history is full, with details" }
 func badAccessFile(n *node) { n.Warnings = "another warning\naccess file rejected, with details" }
 
 func sampleOf(views ...sema.ClusterStatus) Sample {
@@ -84,6 +85,7 @@ func TestFaultTolerant(t *testing.T) {
 	}{
 		"three":                  {sampleOf(view(3)), ""},
 		"four":                   {sampleOf(view(4)), ""},
+		"full history":           {sampleOf(view(3, fullHistory, fullHistory, fullHistory)), ""},
 		"one of five down":       {sampleOf(view(5, down)), ""},
 		"one of three down":      {sampleOf(view(3, down)), "2 of 3 voters are healthy, and a majority needs 2: n3 is unreachable from endpoint1 (connection refused)"},
 		"one of four down":       {sampleOf(view(4, down)), "3 of 4 voters"},
