@@ -42,6 +42,24 @@ func TestSummariesAndGapsFitTerminal(t *testing.T) {
 	}
 }
 
+func TestTerminalExplainsThatHeldLocksFillTheLimit(t *testing.T) {
+	const note = "All of these locks are still held."
+	s := sample() // only its first lock is still held
+	s.expect(t, "--limit 1", "!"+note, "raise --limit")
+	s.width = 80
+	s.expect(t, "--limit 1", note, "raise --limit")
+	s.expect(t, "--limit 1 --json", "!"+note)
+	s.expect(t, "--limit 2", "!"+note, "raise --limit")
+
+	s.history.Records = s.history.Records[:1]
+	s.history.Next = "1"
+	s.expect(t, "--limit 2", "!"+note, "too frequent", "raise --limit")
+
+	s.history.Summaries = nil
+	s.history.Next = ""
+	s.expect(t, "", "still held", "!"+note, "!raise --limit")
+}
+
 func TestShortTimesAreUnambiguous(t *testing.T) {
 	for _, c := range []struct{ now, at, want string }{
 		{"2026-12-26T08:00:00Z", "2026-12-25T23:00:00Z", "00:00:00"},

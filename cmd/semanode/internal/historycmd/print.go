@@ -119,6 +119,9 @@ func (r report) printHistory(p output.Printer, h sema.History) error {
 		d.table("NAME LOCKS EXPIRED WAITED HELD FROM TO TOKENS OWNERS", r.summaryRows(h.Summaries, timeLayout),
 			output.Fit{Shorten: "OWNERS", Optional: []string{"HELD", "WAITED", "TOKENS"}})
 	}
+	if more && r.brief && allStillHeld(h) {
+		d.paragraph("All of these locks are still held. Locks that have ended come after them.")
+	}
 	switch {
 	case more:
 		d.paragraph("There may be more results: raise --limit or narrow the query.")
@@ -127,6 +130,12 @@ func (r report) printHistory(p output.Printer, h sema.History) error {
 	}
 	r.printCoverage(&d, len(h.Summaries) > 0)
 	return d.err
+}
+
+// allStillHeld reports whether h has records, and no lock that has ended.
+func allStillHeld(h sema.History) bool {
+	hasEnded := func(record sema.HistoryRecord) bool { return record.End != sema.StillHeld }
+	return len(h.Records) > 0 && len(h.Summaries) == 0 && !slices.ContainsFunc(h.Records, hasEnded)
 }
 
 func (r report) printRanking(p output.Printer, ranking sema.Ranking) error {
