@@ -56,7 +56,8 @@ func TestAlertRecipeDetectsMissingAndExpiredHolders(t *testing.T) {
 		sh.run("get", name).mustSucceed(t)
 		expectContains(t, sh.run("list", name).mustSucceed(t), name)
 
-		r.locks.acquire(name)
+		_, err = r.locks.AcquireWait(testContext(t), name, "successor", time.Hour, nil)
+		must(t, err)
 		r.expectAlert(name+" has a new holder", false)
 	}
 }
