@@ -39,11 +39,27 @@ function prefixesOf(name, base) {
 }
 
 /**
+ * Groups entries by their prefix at a depth. Map.groupBy would exclude browsers that the other views support.
+ * @param {Entry[]} entries @param {number} depth @returns {Map<string, Entry[]>}
+ */
+function groupByPrefix(entries, depth) {
+  /** @type {Map<string, Entry[]>} */
+  const groups = new Map();
+  for (const entry of entries) {
+    const prefix = entry.prefixes[depth] ?? '';
+    const group = groups.get(prefix) ?? [];
+    group.push(entry);
+    groups.set(prefix, group);
+  }
+  return groups;
+}
+
+/**
  * Folds the longest prefixes that have too many rows.
  * @param {Entry[]} entries whose first depth prefixes are equal @param {number} depth @returns {Row[]}
  */
 function foldBelow(entries, depth) {
-  const branches = [...Map.groupBy(entries, ({ prefixes }) => prefixes[depth] ?? '')].map(([prefix, below]) => {
+  const branches = [...groupByPrefix(entries, depth)].map(([prefix, below]) => {
     const locks = below.map(({ lock }) => lock);
     const mayContainGroup = prefix !== '' && locks.length >= minNames;
     /** @type {Row[]} */
