@@ -129,11 +129,15 @@ class Lifecycle(abc.ABC):
 
     def _end(self, error: BaseException | None = None) -> None:
         self._stop()
-        if error is None:
-            self._ended.resolve(None)
-            return
-        self._report(error)
-        self._ended.reject(error)
+        if error is not None:
+            self._report(error)
+        try:
+            _log.finish()  # the program may exit next, and children of multiprocessing can skip atexit
+        finally:
+            if error is None:
+                self._ended.resolve(None)
+            else:
+                self._ended.reject(error)
 
     def _report(self, error: BaseException) -> None:
         text = self._wording.fill("{subject} %r: {ended}: %s")

@@ -14,7 +14,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from support import PATIENCE, cut, eventually
+from support import PATIENCE, cut, eventually, output_of
 
 import semanode
 from semanode import _assignment, _process_tag, _spread, fence
@@ -653,3 +653,40 @@ async def test_to_thread_cleans_up_in_the_wind_down_but_not_after_it(network, cl
                 await lock.to_thread(calls.append, "after the lease")
     assert calls == ["in the wind-down"]
     assert is_skip_warning([text for text in logged if "lock.to_thread" in text])  # the clock's jump logs a stall
+
+
+@pytest.mark.parametrize("start", ["campaign(name, {})", "spread(name, ['0'], {})"])
+@pytest.mark.parametrize("function", ["work", "work_async"])
+def test_failed_cleanup_is_logged_before_the_close_returns(start, function):
+    """A child of multiprocessing can exit like this, without atexit."""
+    script = f"""
+        import logging, threading
+        semanode._runtime._timeouts.SPREAD_INTERVAL = 0.01
+        semanode._runtime._timeouts.EXIT_PATIENCE = 30
+        started = threading.Event()
+
+        def slow_filter(record):
+            time.sleep(0.2)
+            return True
+
+        def work(*arguments):
+            started.set()
+            arguments[-1].lost.wait()
+            raise OSError("the checkpoint is lost")
+
+        async def work_async(*arguments):
+            started.set()
+            try:
+                await asyncio.Event().wait()
+            finally:
+                raise OSError("the checkpoint is lost")
+
+        async def main():
+            async with client.{start.format(function)}:
+                await asyncio.to_thread(started.wait)
+            os._exit(0)
+
+        logging.getLogger("semanode").addFilter(slow_filter)
+        asyncio.run(main())
+    """
+    assert "OSError: the checkpoint is lost" in output_of(script, name="job")

@@ -60,7 +60,7 @@ def test_exit_does_not_wait_for_greenlet_that_is_logging():
         _log.log(logging.WARNING, "text")
         threading.Thread(target=_log._backlog.flush, daemon=True).start()
         logging_began.wait()
-        _log._flush_at_exit()
+        _log.finish()
         print("flushed", flush=True)
         os._exit(0)
     """

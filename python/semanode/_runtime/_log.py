@@ -33,19 +33,22 @@ class _Backlog:
 
     def flush(self) -> None:
         while self._messages and self._flushing.acquire(False):
-            try:
-                while self._messages:
-                    level, message, args, error = self._messages.popleft()
-                    _logger.log(level, message, *args, exc_info=error)
-            finally:
-                self._flushing.release()
+            self._drain_and_unlock()
 
     def finish(self) -> None:
         """Flush, after waiting briefly for a thread that is doing so. The exit would stop that thread."""
         can_wait = not _green.library()  # a greenlet could not continue during the wait
         if can_wait and self._flushing.acquire(True, _timeouts.EXIT_PATIENCE):
-            self._flushing.release()
+            self._drain_and_unlock()
         self.flush()
+
+    def _drain_and_unlock(self) -> None:
+        try:
+            while self._messages:
+                level, message, args, error = self._messages.popleft()
+                _logger.log(level, message, *args, exc_info=error)
+        finally:
+            self._flushing.release()
 
 
 _backlog = _Backlog()
@@ -78,6 +81,7 @@ class RateLimit:
 
 
 @atexit.register
-def _flush_at_exit() -> None:
+def finish() -> None:
+    """Pass the queued messages to the handlers before the process may exit. The I/O thread must not call this."""
     if _backlog.process == _process.current():
         _backlog.finish()
