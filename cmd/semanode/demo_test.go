@@ -14,9 +14,14 @@ func TestDemoPassesItsChecks(t *testing.T) {
 	temp := dataDir(t)
 	p := startEnv(t, []string{"TMPDIR=" + temp}, "demo", "--workers", "2", "--duration", "8s")
 	text := p.result().mustSucceed(t)
-	expectContains(t, text, "3 nodes started", "killing the leader", "  ok    ", "sections ran", "mutual exclusion", "no lost updates", "fencing tokens increased from 1 to ", "the longest pause between critical sections was ")
+	expectContains(t, text, "3 nodes started", "killing the leader", "  ok    ", "sections ran", "mutual exclusion", "no lost updates", "fencing tokens increased from 1 to ", "the longest pause was ")
 	if strings.Contains(text, "FAIL") || strings.Count(text, "\n  ok    ") != 4 {
 		t.Errorf("unexpected output:\n%s", text)
+	}
+	for line := range strings.Lines(text) {
+		if len(strings.TrimSuffix(line, "\n")) > 80 {
+			t.Errorf("got a line of more than 80 columns: %q", line)
+		}
 	}
 	t.Log(text[strings.Index(text, "\n\n"):])
 	if left := contents(t, temp); len(left) != 0 {
@@ -35,5 +40,5 @@ func TestDemoPrintsSummaryAfterInterrupt(t *testing.T) {
 	if line := r.mustFail(t, exitFailed); line != "interrupted" {
 		t.Errorf("unexpected output %q", line)
 	}
-	expectContains(t, r.stdout, "the demo stopped before the leader was killed", "at most 3 concurrent holders")
+	expectContains(t, r.stdout, "stopped before the leader was killed", "at most 3 concurrent holders")
 }

@@ -150,11 +150,11 @@ func (l *demoCheck) summary(out io.Writer, interrupted bool) error {
 	stoppedByUser := interrupted && l.done > 0
 	switch {
 	case l.died.IsZero():
-		check(stoppedByUser, "%d critical sections ran; the demo stopped before the leader was killed", l.done)
+		check(stoppedByUser, "%d critical sections ran; stopped before the leader was killed", l.done)
 	case l.afterKill == 0:
-		check(stoppedByUser, "%d critical sections ran; the demo stopped before a new leader granted the lock", l.done)
+		check(stoppedByUser, "%d critical sections ran; stopped before a new leader's first grant", l.done)
 	default:
-		check(true, "%d critical sections ran, %d of them requested after the leader was killed", l.done, l.afterKill)
+		check(true, "%d critical sections ran, %d requested after the leader was killed", l.done, l.afterKill)
 	}
 	if permits := len(l.slots); permits == 1 {
 		check(l.overlaps == 0, "mutual exclusion: %d critical sections overlapped", l.overlaps)
@@ -163,7 +163,7 @@ func (l *demoCheck) summary(out io.Writer, interrupted bool) error {
 	}
 	check(number == int64(l.done), "no lost updates: %d increments, counter at %d", l.done, number)
 	check(l.staleTokens == 0, "fencing tokens increased from %d to %d: %d out of order", l.firstToken, l.lastToken, l.staleTokens)
-	fmt.Fprintf(out, "        the longest pause between critical sections was %v, %s\n", roundDuration(l.pause), when)
+	fmt.Fprintf(out, "        the longest pause was %v, %s\n", roundDuration(l.pause), when)
 	if failed {
 		return errDemo
 	}

@@ -84,9 +84,9 @@ func TestDemoWaitsForGrantFromNewLeader(t *testing.T) {
 	t.Parallel()
 	const (
 		never      = time.Hour
-		failedOver = "of them requested after the leader was killed"
+		failedOver = "requested after the leader was killed"
 		notKilled  = "stopped before the leader was killed"
-		noGrant    = "stopped before a new leader granted the lock"
+		noGrant    = "stopped before a new leader's first grant"
 	)
 	for _, tc := range []struct {
 		name     string
@@ -114,6 +114,11 @@ func TestDemoWaitsForGrantFromNewLeader(t *testing.T) {
 					t.Errorf("got %v, want %v", err, tc.wantErr)
 				}
 				expectContains(t, text, tc.want)
+				for line := range strings.Lines(text) {
+					if len(strings.TrimSuffix(line, "\n")) > 80 {
+						t.Errorf("got a line of more than 80 columns: %q", line)
+					}
+				}
 			})
 		})
 	}
