@@ -89,7 +89,10 @@ func TestStatusFaultTolerantWithOneNodeOrNone(t *testing.T) {
 		return runInProcess(t, nil, append([]string{"status", "--fault-tolerant"}, args...)...).mustFail(t, exitFailed)
 	}
 	expectContains(t, check("--endpoints", loopback.FreeAddr(), "--rpc-timeout", "100ms"), "the state of the cluster is unknown")
-	expectContains(t, check("--data-dir", dataDir(t)), "no node is running", "use --endpoints")
+	stopped := dataDir(t)
+	if got, want := check("--data-dir", stopped), "no node is running in "+stopped; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 	r := runInProcess(t, nil, "status", "--fault-tolerant", "--endpoints", startNodes(t, 1).endpoints(), "--rpc-timeout", "1m")
 	if r.code != exitFailed {
 		t.Errorf("got %+v, want exit code 1", r)

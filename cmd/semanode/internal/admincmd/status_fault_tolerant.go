@@ -46,7 +46,8 @@ func (s *statusCmd) checkLocalTolerance(cmd *cobra.Command) error {
 		return quorum.Sample{Status: st, Views: []rpcclient.View{{Endpoint: node, Status: st}}}, err
 	}
 	err := s.checkTolerance(cmd, query)
-	if errors.As(err, new(*socketError)) {
+	var noSocket *socketError
+	if errors.As(err, &noSocket) && noSocket.inUse {
 		return fmt.Errorf("%w; for a node of release 787eaa9, use --endpoints instead", err)
 	}
 	if err != nil || !s.ready {
