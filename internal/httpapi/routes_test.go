@@ -132,6 +132,7 @@ func TestInvalidRequestsNameTheField(t *testing.T) {
 		{"GET", "/v1/acquire", ``, 405, "METHOD_NOT_ALLOWED", "", "POST"},
 		{"POST", "/v1/aquire", `{}`, 404, "NO_SUCH_PATH", "", "/v1/acquire"},
 		{"GET", "/", ``, 404, "NO_SUCH_PATH", "", "/v1/openapi.json"},
+		{"GET", "/", ``, 404, "NO_SUCH_PATH", "", "semanode ui"},
 	} {
 		r := h.want(tt.status, tt.method, tt.path, tt.body)
 		if r.error("code") != tt.code || r.error("field") != tt.field || !strings.Contains(r.error("message"), tt.message) {
