@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -99,6 +100,10 @@ func checkFailureRehearsal(doc *docRunner, h *secureHost) {
 // checkRestoreRehearsal requires that the restored cluster has only the locks of the backup.
 func checkRestoreRehearsal(doc *docRunner, hosts []*secureHost) {
 	t := doc.t
+	if runtime.GOOS != "linux" {
+		t.Log(`not rehearsing the restore, which needs "mv -t"`)
+		return
+	}
 	backup := certDir{t, doc.dir}.read("sema.backup")
 	for _, h := range hosts {
 		h.home.write("sema.backup", backup)
