@@ -21,7 +21,7 @@ type target struct {
 //
 // With podManagementPolicy Parallel, the controller creates and deletes pods at once to match the number of replicas. It
 // then restarts outdated pods from the highest ordinal down. Before each restart it waits until all higher pods are
-// ready, but it ignores the lower ones.
+// ready. Before Kubernetes 1.37 it ignores the lower ones, so a rollout assumes that it does.
 type rollout struct {
 	target
 	pods      []pod // sorted by ordinal
