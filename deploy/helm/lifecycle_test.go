@@ -69,6 +69,9 @@ func TestLifecycle(t *testing.T) {
 	clients.AwaitProgress()
 	h.done("shrunk to three")
 
+	h.rehearseFailure(clients)
+	h.done("failure rehearsed")
+
 	h.protectMajority()
 	clients.AwaitProgress()
 	h.done("majority protected")
@@ -86,6 +89,19 @@ func TestLifecycle(t *testing.T) {
 	h.restore()
 	expectContains(t, h.Run("kubectl -n sema exec semanode-1 -- semanode get saved"), "accounting")
 	h.done("restored")
+}
+
+// rehearseFailure requires that a pod stays missing while its node is a voter, which is the condition of the alert
+// SemaMemberMissing. The restore later shows that Helm can still change the StatefulSet.
+func (h *host) rehearseFailure(clients *kubetest.Load) {
+	h.t.Helper()
+	steps := h.docs("Rehearse a failure")
+	h.Run(steps[0])
+	h.Await("kubectl -n sema get events --field-selector reason=FailedCreate | grep -q 'quota: rehearsal'")
+	h.wantFailure("kubectl -n sema get pod semanode-2", "NotFound")
+	expectContains(h.t, h.Run("kubectl -n sema exec semanode-0 -- semanode members"), "semanode-2")
+	clients.AwaitProgress()
+	h.Run(steps[1])
 }
 
 // asBilling begins a command that uses the application's access token.
