@@ -47,6 +47,7 @@ func TestFencingProgramsAreCopiesOfTestedOnes(t *testing.T) {
 		"docs/guides/web.md":                true,
 		"docs/guides/simulation.md":         true,
 		"docs/guides/fencing-go.md":         true,
+		"docs/guides/fencing-java.md":       true,
 		"docs/guides/fencing-typescript.md": true,
 		rulesPage:                           true,
 	}

@@ -42,7 +42,11 @@ public final class Manual implements AutoCloseable {
 
     /** The examples of redis.md use the gateway instead of this client, and are tested with it. */
     private static final List<String> PAGES = List.of(
-            "docs/clients/java.md", "docs/clients/java-features.md", "docs/guides/spring.md", "docs/guides/fencing.md");
+            "docs/clients/java.md",
+            "docs/clients/java-features.md",
+            "docs/guides/spring.md",
+            "docs/guides/fencing.md",
+            "docs/guides/fencing-java.md");
 
     private static final Pattern BLOCK = Pattern.compile("(?ms)^```java\n(.*?)^```");
     private static final Pattern CLASS = Pattern.compile("(?m)^(?:public )?class (\\w+)");

@@ -21,6 +21,8 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
@@ -33,19 +35,25 @@ import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.Nested;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.Parameter;
+import org.junit.jupiter.params.ParameterizedClass;
+import org.junit.jupiter.params.provider.EnumSource;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
 import org.springframework.integration.support.locks.LockRegistry;
 import org.springframework.integration.util.CheckedRunnable;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
+import org.springframework.jdbc.datasource.SingleConnectionDataSource;
 import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
@@ -103,7 +111,8 @@ final class ManualTest {
                 "class Jobs",
                 "class Leadership",
                 "Mono<T> withLock",
-                "static void deposit");
+                "static void deposit",
+                "static void addInterest");
         assertThat(declarations)
                 .containsExactlyInAnyOrderElementsOf(tested.map(manual::find).toList());
     }
@@ -472,6 +481,187 @@ final class ManualTest {
         private <T> Mono<T> withLock(Function<Hold, Mono<T>> work) throws Exception {
             Class<?> example = manual.load(manual.find("Mono<T> withLock"));
             return (Mono<T>) call(example, null, "withLock", lock, work);
+        }
+    }
+
+    @Nested
+    @Tag("databases")
+    @ParameterizedClass
+    @EnumSource(Database.Server.class)
+    class SlowWorkWithJdbc {
+        private static final long ACCOUNT = 8;
+        private static final String NAME = "account/" + ACCOUNT;
+
+        @Parameter
+        Database.Server server;
+
+        private final LocalCluster cluster = LocalCluster.shared();
+        private final ManualClock clock = ManualClock.running();
+        private final List<Connection> connections = new CopyOnWriteArrayList<>();
+
+        @AutoClose
+        private final Sema sema = cluster.builder().clock(clock).build();
+
+        @AutoClose
+        private Database database;
+
+        @BeforeEach
+        void open() throws SQLException {
+            database = new Database(server);
+            database.execute("ALTER TABLE account ADD id bigint DEFAULT " + ACCOUNT);
+            database.execute("UPDATE account SET balance = 100");
+        }
+
+        @Test
+        void slowCallHasTheLockButNoConnection() throws Exception {
+            SlowCall slow = new SlowCall();
+            Future<?> holder = startUntil(slow);
+            assertThat(slow.balance).isCompletedWithValue(100L);
+            assertThat(cluster.get(NAME).get("free").getAsBoolean()).isFalse();
+            assertConnectionsAreClosed(1);
+
+            slow.interest.complete(10L);
+            Background.resultOf(holder);
+            assertThat(database.balance()).isEqualTo(110);
+            assertConnectionsAreClosed(2);
+            cluster.awaitFree(NAME);
+        }
+
+        @Test
+        void failedSlowCallWritesNothingAndReleasesTheLock() throws Exception {
+            RuntimeException failure = new IllegalStateException("the provider is down");
+            Future<?> holder = addInterest(source(this::connect), balance -> {
+                throw failure;
+            });
+
+            assertThat(failureOf(holder)).isSameAs(failure);
+            assertThat(database.balance()).isEqualTo(100);
+            assertConnectionsAreClosed(1);
+            cluster.awaitFree(NAME);
+        }
+
+        @Test
+        void failedTransactionIsRolledBack() throws Exception {
+            database.execute("DELETE FROM account");
+            Connection pooled = connect();
+            Future<?> holder = addInterest(new SingleConnectionDataSource(pooled, true), balance -> 10);
+
+            assertThat(failureOf(holder)).isInstanceOf(SQLException.class).hasMessageContaining("does not exist");
+            pooled.commit(); // as its next user would
+            assertThat(database.tokens()).isEmpty();
+            cluster.awaitFree(NAME);
+        }
+
+        @Test
+        void pastHolderIsRejectedAfterSuccessorHasRead() throws Exception {
+            SlowCall pastCall = new SlowCall();
+            Future<?> past = startUntil(pastCall);
+            cluster.cli("release", NAME, "--force");
+            SlowCall nextCall = new SlowCall();
+            Future<?> next = startUntil(nextCall);
+
+            pastCall.interest.complete(1L);
+            Await.until("the past holder has ended", past::isDone);
+            nextCall.interest.complete(10L);
+            Background.resultOf(next);
+
+            assertThat(failureOf(past)).isInstanceOf(StaleTokenException.class);
+            assertThat(database.balance()).isEqualTo(110);
+            assertConnectionsAreClosed(4);
+        }
+
+        @Test
+        void pastHolderIsRejectedAfterSuccessorHasWrittenAndCanRetry() throws Exception {
+            SlowCall pastCall = new SlowCall();
+            Future<?> past = startUntil(pastCall);
+            cluster.cli("release", NAME, "--force");
+            Background.resultOf(addInterest(source(this::connect), balance -> 10));
+
+            pastCall.interest.complete(1L);
+            assertThat(failureOf(past)).isInstanceOf(StaleTokenException.class);
+            assertThat(database.balance()).isEqualTo(110);
+
+            Background.resultOf(addInterest(source(this::connect), balance -> 1));
+            assertThat(database.balance()).isEqualTo(111);
+        }
+
+        @Test
+        void lossWithoutSuccessorDoesNotFailTheCommit() throws Exception {
+            SlowCall slow = new SlowCall();
+            Future<?> holder = startUntil(slow);
+            cluster.cli("release", NAME, "--force");
+
+            slow.interest.complete(10L);
+            Background.resultOf(holder);
+            assertThat(database.balance()).isEqualTo(110);
+        }
+
+        @Test
+        void lossDuringTheReadSkipsTheSlowCall() throws Exception {
+            DataSource pausing = source(() -> {
+                cluster.cli("release", NAME, "--force");
+                clock.skip(sema, Duration.ofSeconds(30));
+                return connect();
+            });
+            Future<?> holder = addInterest(pausing, balance -> {
+                throw new AssertionError("the slow call has started");
+            });
+
+            assertThat(failureOf(holder)).isInstanceOf(LockLostException.class);
+        }
+
+        private Future<?> addInterest(DataSource db, LongUnaryOperator fetchInterest) throws Exception {
+            Class<?> program = manual.load(manual.find("static void addInterest"));
+            return start(() -> call(program, null, "addInterest", sema, db, ACCOUNT, fetchInterest));
+        }
+
+        /** Starts the program, and returns when it has reached its slow call. */
+        private Future<?> startUntil(SlowCall slow) throws Exception {
+            Future<?> holder = addInterest(source(this::connect), slow);
+            Await.until("the slow call has started", () -> holder.isDone() || slow.balance.isDone());
+            if (holder.isDone()) {
+                holder.get(); // throws its error
+            }
+            return holder;
+        }
+
+        private Connection connect() throws SQLException {
+            Connection connection = database.connect("");
+            connections.add(connection);
+            return connection;
+        }
+
+        private void assertConnectionsAreClosed(int count) throws SQLException {
+            assertThat(connections).hasSize(count);
+            for (Connection connection : connections) {
+                assertThat(connection.isClosed()).isTrue();
+            }
+        }
+
+        private static DataSource source(Callable<Connection> connect) {
+            return new DelegatingDataSource() {
+                @Override
+                public Connection getConnection() {
+                    return assertDoesNotThrow(connect::call);
+                }
+            };
+        }
+
+        /** Returns the program's own exception, which reflection has wrapped. */
+        private static Throwable failureOf(Future<?> holder) {
+            return Background.failureOf(holder).getCause();
+        }
+    }
+
+    /** A call that lasts until the test provides its result. */
+    private static final class SlowCall implements LongUnaryOperator {
+        final CompletableFuture<Long> balance = new CompletableFuture<>();
+        final CompletableFuture<Long> interest = new CompletableFuture<>();
+
+        @Override
+        public long applyAsLong(long argument) {
+            balance.complete(argument);
+            return Background.resultOf(interest);
         }
     }
 
