@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import socket
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Any, Self
@@ -24,11 +25,15 @@ class Server:
         return len(self._tasks)
 
     async def __aenter__(self) -> Self:
-        self._listener = await asyncio.start_server(self._accept, "127.0.0.1", 0)
-        self.port = self._listener.sockets[0].getsockname()[1]
+        # asyncio.start_server would leak a connection that it has accepted just before the close.
+        self._listener = socket.create_server(("127.0.0.1", 0))
+        self._listener.setblocking(False)
+        self.port = self._listener.getsockname()[1]
+        asyncio.get_running_loop().add_reader(self._listener, self._accept)
         return self
 
     async def __aexit__(self, kind: object, *_: object) -> None:
+        asyncio.get_running_loop().remove_reader(self._listener)
         self._listener.close()
         if kind:  # the client may not have been closed
             for task in self._tasks:
@@ -37,10 +42,14 @@ class Server:
         async with asyncio.timeout(10):
             await asyncio.gather(*self._tasks)
 
-    def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._tasks.append(asyncio.create_task(self._serve(reader, writer)))
+    def _accept(self) -> None:
+        with suppress(BlockingIOError, ConnectionAbortedError):
+            connection, _ = self._listener.accept()
+            self._tasks.append(asyncio.create_task(self._serve(connection)))
 
-    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve(self, connection: socket.socket) -> None:
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        reader, writer = await asyncio.open_connection(sock=connection)
         with suppress(EOFError, OSError):  # the client has disconnected
             await self._script(reader, writer)
         with suppress(OSError):
