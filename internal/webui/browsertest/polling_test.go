@@ -1,33 +1,30 @@
 package browsertest_test
 
 import (
+	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/testutil"
 )
 
-// pagedServer lists its locks in pages as a node does, and counts the requests.
+// pagedServer lists its locks in pages as a node does.
 type pagedServer struct {
-	locks    []object // sorted by name
-	noWatch  bool
-	requests atomic.Int64
-	statuses atomic.Int64
+	locks   []object // sorted by name
+	noWatch bool
 }
 
 func (s *pagedServer) intercept(w http.ResponseWriter, r *http.Request) bool {
-	s.requests.Add(1)
 	switch r.URL.Path {
-	case "/v1/status":
-		s.statuses.Add(1)
 	case "/v1/watch":
 		if s.noWatch {
 			http.NotFound(w, r)
@@ -52,27 +49,89 @@ func (s *pagedServer) serve(t *testing.T) string {
 	return scene{status: incident().status, semaphores: s.locks, intercept: s.intercept}.serve(t)
 }
 
-// However many locks need a check, a tab sends at most three requests per second. A slow machine only lowers the rate.
-func TestRequestRateIsBounded(t *testing.T) {
-	t.Parallel()
+// manyDueLocks returns more locks than a tab can check. Each is past its last known expiry, but has not expired.
+func manyDueLocks() []object {
 	var locks []object
 	owners := numbered("worker-%02d", 90) // in their order, the first rows come from every page
 	for i, name := range numbered("account/%04d", 9000) {
-		locks = append(locks, cannedLocks(cannedHolder(owners[i%len(owners)], time.Second), name)...)
+		locks = append(locks, cannedLocks(cannedHolder(owners[i%len(owners)], 0), name)...)
 	}
-	for name, query := range map[string]string{"folded": "", "scattered": "?sort=owner"} {
+	return locks
+}
+
+// rowOrders has the queries that show the rows of manyDueLocks from one page of the list, and from all pages.
+var rowOrders = map[string]string{"folded": "", "scattered": "?sort=owner"}
+
+// virtualTime runs the page's timeouts on a virtual clock, and records the time of each request. The clock stands
+// still while a poll is in progress, as if the server responded at once, which gives the highest request rate.
+const virtualTime = `(() => {
+	const {fetch} = window;
+	const timers = [];
+	let now = 0;
+	let pending = 0;
+	const track = (promise) => {
+		pending++;
+		return promise.finally(() => pending--);
+	};
+
+	window.sentAt = [];
+	performance.now = () => now;
+	window.setTimeout = (run, delay) => timers.push({run, at: now + delay});
+	window.fetch = (url, options) => {
+		sentAt.push(now);
+		return track(fetch(url, options));
+	};
+	const {json} = Response.prototype;
+	Response.prototype.json = function () {
+		return track(json.call(this));
+	};
+
+	setInterval(() => {
+		if (pending === 0 && timers.length > 0) {
+			const next = timers.sort((a, b) => a.at - b.at).shift();
+			now = next.at;
+			next.run();
+		}
+	}, 1);
+})()`
+
+func useVirtualTime(ctx context.Context, t *chromedp.Target) (none chromedp.Void, err error) {
+	script := page.AddScriptToEvaluateOnNewDocumentParams{Source: virtualTime}
+	_, err = cdp.Call(ctx, t, page.AddScriptToEvaluateOnNewDocument, script)
+	return none, err
+}
+
+// However many locks need a check, a tab sends at most three requests per second.
+func TestRequestRateIsBounded(t *testing.T) {
+	t.Parallel()
+	const seconds = 20
+	s := pagedServer{locks: manyDueLocks()}
+	for name, query := range rowOrders {
 		t.Run(name, func(t *testing.T) {
-			s := pagedServer{locks: locks}
-			p := open(t, s.serve(t)+query)
+			p := open(t, s.serve(t)+query, useVirtualTime)
 			p.shows("#connection", "Live")
 
-			began := time.Now()
-			before := s.requests.Load()
-			lastStatus := s.statuses.Load() + 7
-			testutil.Until(t, "the status has been polled repeatedly", func() bool { return s.statuses.Load() >= lastStatus })
-			if rate := float64(s.requests.Load()-before) / time.Since(began).Seconds(); rate > 3 {
-				t.Errorf("got %.1f requests per second, want at most 3", rate)
+			p.do(chromedp.Evaluate[chromedp.Void](fmt.Sprintf(`from = performance.now(); to = from + %d * 1000`, seconds)))
+			p.until(`performance.now() > to`)
+			sent, err := chromedp.Run(p.ctx, chromedp.Evaluate[int](`sentAt.filter((at) => from < at && at <= to).length`))
+			if err != nil {
+				t.Fatal(err)
 			}
+			// The status and the deadlocks account for one request per second, so the lower bound shows that locks are checked.
+			if rate := float64(sent) / seconds; rate < 1.5 || rate > 3 {
+				t.Errorf("got %.2f requests per second, want 1.5 to 3", rate)
+			}
+		})
+	}
+}
+
+func TestTotalsMarkUncheckedLocks(t *testing.T) {
+	t.Parallel()
+	s := pagedServer{locks: manyDueLocks()}
+	for name, query := range rowOrders {
+		t.Run(name, func(t *testing.T) {
+			p := open(t, s.serve(t)+query)
+			p.shows("#connection", "Live")
 			p.hasTotals("9,000? 0 0+ 0")
 		})
 	}
