@@ -111,9 +111,11 @@ def test_revoke_waits_for_the_holder_but_not_for_the_minimum_hold_time(client: s
 
 
 def test_revoke_waits_for_a_holder_that_get_does_not_list(client: semanode.Client) -> None:
-    last = [held_elsewhere(client, "a", shared=True) for _ in range(101)][-1]
+    holders = [held_elsewhere(client, "a", shared=True) for _ in range(101)]
     with pytest.raises(semanode.LockHeld):
-        client.revoke("a", last.token, wait=0.05).result()
+        client.revoke("a", holders[-1].token, wait=0.05).result()
+    for holder in holders:
+        holder.release()
 
 
 async def test_grant_that_is_cut_off_in_transit_is_undone(network: Network, client: semanode.Client, skip_time) -> None:

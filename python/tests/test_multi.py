@@ -31,14 +31,16 @@ def test_each_name_has_its_own_slots_and_fence(network: Network, client: semanod
         with pytest.raises(KeyError):
             lock.part("c")
     assert network.free("a") and network.free("b")
+    other.release()
 
 
 def test_refusal_names_the_blocking_lock(network: Network, client: semanode.Client) -> None:
-    held_elsewhere(client, "b", owner="ben")
+    blocker = held_elsewhere(client, "b", owner="ben")
     for wait in 0, 0.05:
         with pytest.raises(semanode.LockHeld, match="'b' is held by 'ben'"), client.lock("a", also=["b"], wait=wait):
             pass
         assert not client.lock("a").locked()
+    blocker.release()
 
 
 async def test_reserved_name_is_not_free(network: Network, client: semanode.Client) -> None:
