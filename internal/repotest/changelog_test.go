@@ -1,7 +1,6 @@
 package repotest
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -12,16 +11,10 @@ const (
 	upgradeNotes = "docs/operating/upgrade-notes.md"
 )
 
-var releaseList = regexp.MustCompile(`(?m)^all_releases=\((.*)\)$`)
-
-// The changelog has "Unreleased" and the newest release that compat/check lists. The upgrade notes have all others.
+// The changelog has "Unreleased" and the newest release that compat/releases.txt lists. The upgrade notes have all others.
 func TestEveryReleaseHasOneSection(t *testing.T) {
 	t.Chdir(root)
-	match := releaseList.FindStringSubmatch(read(t, "compat/check"))
-	if match == nil {
-		t.Fatal("compat/check has no list of releases")
-	}
-	releases := strings.Fields(match[1])
+	releases := strings.Fields(read(t, "compat/releases.txt"))
 	slices.Reverse(releases)
 
 	wantByPage := map[string][]string{
@@ -34,7 +27,7 @@ func TestEveryReleaseHasOneSection(t *testing.T) {
 			got = append(got, section.name)
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("%s has the sections %v, but the releases in compat/check require %v", page, got, want)
+			t.Errorf("%s has the sections %v, but the releases in compat/releases.txt require %v", page, got, want)
 		}
 	}
 }
