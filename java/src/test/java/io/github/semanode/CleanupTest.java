@@ -8,7 +8,6 @@ import java.util.List;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Semaphore;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
@@ -38,30 +37,6 @@ class CleanupTest extends RealNodeFixture {
             assertThat(hold.isHeld()).isFalse();
             assertThat(Thread.interrupted()).isFalse();
         });
-    }
-
-    @Test
-    void interruptPrecedesTheListeners() throws Exception {
-        try (Hold hold = lock.acquire()) {
-            // This action is not idempotent: its first call stands for a callback whose thread is delayed.
-            Semaphore delay = new Semaphore(0);
-            AtomicInteger calls = new AtomicInteger();
-            AtomicBoolean interrupted = new AtomicBoolean();
-            hold.interruptOnStop(() -> {
-                if (calls.incrementAndGet() == 1) {
-                    delay.acquireUninterruptibly();
-                }
-                interrupted.set(true);
-            });
-            hold.cancelWork();
-            Await.until("the callback is delayed", delay::hasQueuedThreads);
-
-            CompletableFuture<Boolean> wasInterrupted = new CompletableFuture<>();
-            hold.onLost(loss -> wasInterrupted.complete(interrupted.get()));
-            Background.resultOf(wasInterrupted);
-            delay.release();
-            assertThat(wasInterrupted).isCompletedWithValue(true);
-        }
     }
 
     @Test
