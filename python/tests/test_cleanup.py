@@ -690,3 +690,53 @@ def test_failed_cleanup_is_logged_before_the_close_returns(start, function):
         asyncio.run(main())
     """
     assert "OSError: the checkpoint is lost" in output_of(script, name="job")
+
+
+@pytest.mark.parametrize("block", ["election", "worker", "client"])
+async def test_block_in_a_cancelled_anyio_scope_waits_for_the_checkpoint(block, name, monkeypatch):
+    anyio = pytest.importorskip("anyio")
+    monkeypatch.setattr(_timeouts, "SPREAD_INTERVAL", 0.01)
+    client = FakeCluster().client()
+    started = asyncio.Event()
+    events = []
+
+    async def work(*_):
+        started.set()
+        try:
+            await forever()
+        finally:
+            await run_ready_callbacks()
+            events.append("checkpoint")
+
+    campaign = client.spread(name, ["0"], work) if block == "worker" else client.campaign(name, work)
+    with anyio.CancelScope() as scope:
+        async with client if block == "client" else campaign:
+            campaign.start()
+            await started.wait()
+            scope.cancel()
+            await forever()
+    events.append("end of the block")
+
+    await campaign.close()
+    assert events == ["checkpoint", "end of the block"]
+    assert scope.cancelled_caught
+
+
+async def test_worker_waits_for_the_log_handlers_once(name, monkeypatch):
+    """Each wait can block the event loop for seconds."""
+    monkeypatch.setattr(_timeouts, "SPREAD_INTERVAL", 0.01)
+    flushes = []
+    monkeypatch.setattr(_log, "finish", lambda: flushes.append(len(running)))
+    shards = [str(shard) for shard in range(16)]
+    running = set()
+
+    async def work(shard, _lock):
+        running.add(shard)
+        try:
+            await forever()
+        finally:
+            running.remove(shard)
+
+    async with FakeCluster().client().spread(name, shards, work):
+        await eventually(lambda: len(running) == len(shards), "all shards run")
+    assert flushes == [0]
