@@ -13,8 +13,24 @@ const SYSTEMS = {
   "Node.js": { osUptime: hundredths, hasFile: true, margin: 0 },
   "Node.js under the permission model": { osUptime: hundredths, margin: 0 },
   "Node.js without the uptime file": { osUptime: Math.floor, margin: 1000, remedy: /read \/proc\/uptime$/ },
+  "Node.js in a container": { osUptime: (seconds) => seconds + 1e6, hostLead: 1e6, hasFile: true, margin: 0 },
+  "Node.js under an old lxcfs": {
+    osUptime: Math.floor,
+    file: Math.floor,
+    hasFile: true,
+    margin: 1000,
+    remedy: /upgrade lxcfs/,
+  },
   Bun: { versions: BUN, osUptime: Math.ceil, hasFile: true, margin: 0 },
   "Bun in a container": { versions: BUN, osUptime: (seconds) => Math.ceil(seconds + 1e6), hasFile: true, margin: 0 },
+  "Bun under an old lxcfs": {
+    versions: BUN,
+    osUptime: Math.ceil,
+    file: Math.floor,
+    hasFile: true,
+    margin: 1000,
+    remedy: /upgrade lxcfs/,
+  },
   "Bun on macOS": { versions: BUN, platform: "darwin", osUptime: Math.floor, margin: 1000, remedy: /use Node\.js$/ },
   Deno: { versions: DENO, permission: "granted", osUptime: Math.ceil, hasFile: true, margin: 0 },
   "restricted Deno": {
@@ -28,7 +44,7 @@ const SYSTEMS = {
 };
 
 function boot(system) {
-  return { platform: "linux", versions: {}, ...system, time: 100_000, suspended: 0, warnings: [] };
+  return { platform: "linux", versions: {}, file: hundredths, ...system, time: 100_000, suspended: 0, warnings: [] };
 }
 
 const compiled = new Map();
@@ -50,6 +66,7 @@ function startThread(machine, parent) {
       platform,
       versions,
       uptime: () => (machine.time - origin) / 1000,
+      hrtime: () => [Math.floor(machine.time / 1000) + (machine.hostLead ?? 0), 0],
       emitWarning: (message) => machine.warnings.push(message),
     },
     Deno: permission && { permissions: { querySync: () => ({ state: permission }) } },
@@ -66,18 +83,20 @@ function startThread(machine, parent) {
     "node:fs": {
       readFileSync() {
         if (!machine.hasFile) throw new Error("cannot open the file");
-        return `${hundredths(sinceBoot())} 1.00\n`;
+        return `${machine.file(sinceBoot())} 1.00\n`;
       },
     },
   };
-  const require = (name) => {
+  const require = (path) => {
+    const name = path.replace(/^\.\.\//, "./");
     if (modules[name]) return modules[name];
     modules[name] = {};
     const run = compile(name, ["require", "exports", ...Object.keys(globals)]);
     run(require, modules[name], ...Object.values(globals));
     return modules[name];
   };
-  return Object.assign({}, ...["./uptime.js", "./clock.js", "./lease.js", "./arguments.js"].map(require));
+  const names = ["./uptime.js", "./clock.js", "./lease.js", "./arguments.js", "./worker/timeouts.js"];
+  return Object.assign({}, ...names.map(require));
 }
 
 for (const [name, system] of Object.entries(SYSTEMS)) {
@@ -117,10 +136,23 @@ for (const [name, system] of Object.entries(SYSTEMS)) {
     assert.throws(() => acquire(1146), { name: "InvalidRequestError", message: system.remedy });
     assert.throws(() => acquire(2000, 1000), { name: "InvalidRequestError" });
     acquire(6000, 2000);
-    acquire(1147);
+    acquire(1800);
     assert.equal(machine.warnings.length, 1);
-    assert.match(machine.warnings[0], /at least 7000 ms/);
+    assert.match(machine.warnings[0], /may be lost early.*at least 7000 ms/);
     assert.match(machine.warnings[0], system.remedy);
+    acquire(1147);
+    acquire(2200, 1000);
+    assert.equal(machine.warnings.length, 2);
+    assert.match(machine.warnings[1], /1147 ms cannot be kept/);
+  });
+
+  test(`a renewal is due within the first half of the lease: ${name}`, () => {
+    const { leaseDuration, renewalInterval } = startThread(boot(system));
+    for (let ttl = 1150; ttl < 10_000; ttl += 50) {
+      assert.ok(renewalInterval(ttl) <= leaseDuration(ttl) / 2, `TTL ${ttl}`);
+      const isOrdinary = ttl >= 5000 || system.margin === 0;
+      if (isOrdinary) assert.equal(renewalInterval(ttl), ttl / 3);
+    }
   });
 }
 
@@ -137,3 +169,25 @@ for (const name of ["Bun", "Bun in a container"]) {
     }
   });
 }
+
+test("Node.js in a container never adopts the host's uptime", () => {
+  const machine = boot(SYSTEMS["Node.js in a container"]);
+  const holder = startThread(machine);
+  const worker = startThread(machine, holder);
+  for (const hasFile of [true, false, true]) {
+    machine.hasFile = hasFile;
+    machine.time += 1005;
+    for (const thread of [holder, worker]) {
+      const lag = machine.time - thread.leaseTime();
+      assert.ok(Math.abs(lag) <= 10, `${lag} ms behind`);
+    }
+  }
+});
+
+test("Node.js outside a container detects a suspension without opening the uptime file", () => {
+  const machine = boot(SYSTEMS["Node.js"]);
+  const holder = startThread(machine);
+  machine.hasFile = false;
+  machine.suspended = 60_000;
+  assert.equal(holder.leaseTime(), machine.time + machine.suspended);
+});

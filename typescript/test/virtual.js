@@ -23,6 +23,7 @@ const closers = [];
 
 process.uptime = () => time / 1000;
 os.uptime = process.uptime;
+process.hrtime = Object.assign(() => [0, 0], process.hrtime); // in a container, the clock would read the real file
 syncBuiltinESMExports();
 globalThis.clearTimeout = (timer) => timers.delete(timer);
 globalThis.setTimeout = (run, duration) => {

@@ -1,6 +1,9 @@
 // The timeouts and pauses of all requests, in milliseconds. See "Lease contract" in docs/concepts/guarantees.md.
 // A value that depends on another is written as a formula, and a plain number is independent of the others.
 
+import { COARSE_RESOLUTION } from "../clock.js";
+import { leaseDuration } from "../lease.js";
+
 // Base values. The Python client has the same ones.
 
 /** The time limit of a call, apart from its wait. */
@@ -38,7 +41,11 @@ export const SCOUT_DELAY = 250;
 
 // Renewals.
 
-export const renewalInterval = (ttl: number): number => ttl / 3;
+export function renewalInterval(ttl: number): number {
+  if (COARSE_RESOLUTION === 0) return ttl / 3;
+  return Math.min(ttl / 3, leaseDuration(ttl) / 2); // a short lease would otherwise end before its renewal
+}
+
 export const renewalSwitchTime = (ttl: number): number => Math.min(Math.max(ttl / 15, MIN_SWITCH_TIME), SWITCH_TIME);
 /** Renewals start up to this much early, so that many of them share a message. */
 export const MAX_ADVANCE = 100;
