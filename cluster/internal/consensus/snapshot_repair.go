@@ -3,7 +3,6 @@ package consensus
 import (
 	"errors"
 	"io"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -58,11 +57,7 @@ func (s *snapshotRepair) latestIndex() uint64 {
 	if r == nil {
 		return 0
 	}
-	index, err := strconv.ParseUint(r.Stats()["last_snapshot_index"], 10, 64)
-	if err != nil {
-		return 0
-	}
-	return index
+	return stat(r.Stats(), "last_snapshot_index")
 }
 
 // replace starts a snapshot if this node is the leader. It does not wait for the result, which raft logs.
