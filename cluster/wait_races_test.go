@@ -283,3 +283,63 @@ func TestClosingLocalClientEndsItsWaits(t *testing.T) {
 		}
 	})
 }
+
+// A client undoes its wait on another connection, while the node still has the first. The wait must end at once.
+func TestUndoEndsAConnectedWait(t *testing.T) {
+	forWaitMethods(t, func(t *testing.T, wait waitMethod) {
+		n := startHarness(t, 1, nil).leader()
+		acquire(t, n, "a", "holder", time.Hour)
+		req := requestOf("a", 1, 1, false)
+		ended := make(chan error, 1)
+		go func() {
+			_, err := wait(n)(t.Context(), req, nil)
+			ended <- err
+		}()
+		awaitQueueLength(t, n, "a", 1)
+
+		_, _ = n.Backend().Release(t.Context(), transport.ReleaseRequest{Name: "a", Attempt: req.Attempt})
+		awaitQueueLength(t, n, "a", 0)
+		err := testutil.Receive(t, "the end of the wait", ended)
+		if !errors.Is(err, sema.ErrAttemptFinished) {
+			t.Errorf("got %v, want ErrAttemptFinished", err)
+		}
+		awaitNoWaiters(t, n)
+	})
+}
+
+// No waiter renews its lock. Each gets it when the TTL of its predecessor ends, without a further request.
+func TestNextHolderExpiresAfterAHandoff(t *testing.T) {
+	forWaitMethods(t, func(t *testing.T, wait waitMethod) {
+		n := startHarness(t, 1, nil).leader()
+		acquire(t, n, "a", "holder", time.Hour)
+		const waiters, ttl = 3, 2 * time.Second
+		granted := make(chan error, waiters)
+		for i := range waiters {
+			req := requestOf("a", uint64(i), 1, false)
+			req.Timeout = ttl
+			go func() {
+				_, err := wait(n)(t.Context(), req, nil)
+				granted <- err
+			}()
+			awaitQueueLength(t, n, "a", i+1)
+		}
+
+		testutil.Must(t, n.Release(t.Context(), "a"))
+		released := time.Now()
+		for i := range time.Duration(waiters) {
+			testutil.Must(t, testutil.Receive(t, "the next grant", granted))
+			delay := time.Since(released) - i*ttl
+			if delay < -time.Millisecond || delay > ttl/4 {
+				t.Errorf("waiter %d got the lock %v after the end of its predecessor's TTL", i, delay)
+			}
+		}
+	})
+}
+
+func awaitQueueLength(t *testing.T, n *cluster.Node, name string, want int) {
+	t.Helper()
+	testutil.Until(t, fmt.Sprintf("%s has %d waiters", name, want), func() bool {
+		info, err := n.Get(t.Context(), name)
+		return err == nil && info.Waiting == want
+	})
+}

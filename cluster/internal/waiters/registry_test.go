@@ -191,3 +191,18 @@ func TestUnclaimedGrantIsRevokedAfterClientCrash(t *testing.T) {
 	}
 	log.resolve(t, fsm.Cancel, fsm.Result{Ended: 9}, nil)
 }
+
+// A waiter resumes during the grace period, which then skips its ticket. Its acquire fails only after that period.
+func TestTicketFromEarlierTermIsCanceledAfterTheGracePeriod(t *testing.T) {
+	ws := New(Config{Linger: expiredLinger})
+	log := new(proposals)
+	call := addCall(t, ws, "")
+	ws.UndoUnclaimed(soon(), fsm.New(), log.propose)
+	if ws.isInGrace() {
+		t.Fatal("the grace period has not ended")
+	}
+	ws.End(call, context.Canceled, false)
+	ws.AcquireDecided(call, &fsm.Result{}, context.Canceled, nil)
+	ws.UndoDeparted(soon(), log.propose)
+	log.resolve(t, fsm.Cancel, fsm.Result{Ticket: 7}, nil)
+}
