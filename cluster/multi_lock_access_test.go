@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
@@ -108,7 +110,8 @@ func TestUnreadableNamesAreHidden(t *testing.T) {
 		h := startHarness(t, 1, func(c *cluster.Config) { c.AccessFile = file })
 		leader := h.leader()
 		c := h.clientAs(worker)
-		held := mustHold(t, leader.WithTerms(also("secret/held", "a/other")), "a/held", time.Hour)
+		withLimit := sema.Terms{Also: sema.NewParts(sema.Part{Name: "secret/held", Permits: 7}, sema.Part{Name: "a/other"})}
+		held := mustHold(t, leader.WithTerms(withLimit), "a/held", time.Hour)
 		beginWait(t, localClient(t, leader).WithTerms(also("secret/reserved", "secret/held")), "a/reserved", time.Hour)
 		hidden := also(sema.HiddenName, "a/other").Also
 		wantHidden := func(what string, info sema.Info, err error) {
@@ -171,6 +174,24 @@ func TestUnreadableNamesAreHidden(t *testing.T) {
 		info, err = c.ForceRelease(t.Context(), "a/held", held.Token)
 		if err != nil || strings.Contains(info.Sharing().Also.String(), "secret") {
 			t.Errorf("force: got %v, %v, want no unreadable name", info.Sharing().Also, err)
+		}
+	})
+}
+
+// The prefix of a query does not hide names. Only the caller's permissions do.
+func TestHistoryHidesOnlyUnreadableNames(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		h := startWithAccessControl(t, 3, nil)
+		parts := []sema.Part{{Name: "a/1"}, {Name: "b/1", Permits: 7}, {Name: "c/1"}}
+		lockAs(t, localClient(t, h.leader()), "owner", "a/1", client.LockOptions{Also: parts[1:]})
+		restricted := []sema.Part{parts[0], {Name: sema.HiddenName}, parts[2]}
+		for _, node := range []*cluster.Node{h.leader(), h.follower()} {
+			for c, want := range map[*client.Client][]sema.Part{localClient(t, node): parts, h.clientAt(node, reader, false): restricted} {
+				got, err := c.History(testContext(t), sema.HistoryQuery{Prefix: "a/"})
+				if err != nil || len(got.Records) != 1 || !slices.Equal(got.Records[0].Parts, want) {
+					t.Errorf("got %+v, %v, want the parts %+v", got.Records, err, want)
+				}
+			}
 		}
 	})
 }

@@ -70,8 +70,10 @@ func (c *Caller) redactHistory(page *sema.History) {
 	for i := range page.Records {
 		r := &page.Records[i]
 		r.Parts = slices.Clone(r.Parts) // the backend may share them
-		for j := range r.Parts {
-			r.Parts[j].Name = c.readableName(r.Parts[j].Name)
+		for j, p := range r.Parts {
+			if !c.mayRead(p.Name) {
+				r.Parts[j] = sema.Part{Name: sema.HiddenName}
+			}
 		}
 	}
 	for i := range page.Summaries {

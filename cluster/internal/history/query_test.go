@@ -127,12 +127,12 @@ func TestLargePageEndsEarly(t *testing.T) {
 	}
 }
 
-func TestHidesUnreadableNamesAndOwners(t *testing.T) {
+func TestMatchesOnlyByReadableNamesAndOwners(t *testing.T) {
 	n := newNode(t)
 	token := n.acquire("secret", &sema.Terms{Also: sema.NewParts(sema.Part{Name: "open/a"})})
 	for range 2 { // held, then released
 		h := n.query(sema.HistoryQuery{}, "open/")
-		if len(h.Records) != 1 || !slices.Equal(h.Records[0].Parts, []sema.Part{{Name: sema.HiddenName}, {Name: "open/a"}}) {
+		if len(h.Records) != 1 || !slices.Equal(h.Records[0].Parts, []sema.Part{{Name: "secret"}, {Name: "open/a"}}) {
 			t.Errorf("got %+v", h.Records)
 		}
 		if h := n.query(sema.HistoryQuery{Prefix: "secret"}, "open/"); len(h.Records) > 0 {
