@@ -73,6 +73,41 @@ tests:
               summary: "No node of sema-b has a leader. The cluster cannot grant, renew or release locks."
               runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semanoleader
 
+  - name: SemaSeveralLeaders fires if the nodes of one job form two clusters
+    interval: 15s
+    input_series:
+      - {series: 'sema_raft_state{job="sema", instance="a", state="leader"}', values: 1x40}
+      - {series: 'sema_raft_state{job="sema", instance="b", state="leader"}', values: 0x3 1x37}
+      - {series: 'sema_raft_state{job="sema-b", instance="c", state="leader"}', values: 1x40}
+    alert_rule_test:
+      - {alertname: SemaSeveralLeaders, eval_time: 170s, exp_alerts: []}
+      - alertname: SemaSeveralLeaders
+        eval_time: 180s
+        exp_alerts:
+          - exp_labels: {job: sema, severity: critical}
+            exp_annotations:
+              summary: "The nodes of sema form 2 clusters. Two clients can hold the same lock."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaseveralleaders
+
+  - name: SemaSeveralLeaders does not fire for a single cluster
+    interval: 15s
+    input_series:
+      # In a failover, the new leader is scraped before the old one.
+      - {series: 'sema_raft_state{job="sema-failover", instance="a", state="leader"}', values: 1x9 0x31}
+      - {series: 'sema_raft_state{job="sema-failover", instance="b", state="leader"}', values: 0x8 1x32}
+      - {series: 'sema_raft_state{job="sema-failover", instance="a", state="follower"}', values: 0x9 1x31}
+      # Two services select the same pod.
+      - {series: 'sema_raft_state{job="sema-twice", instance="a", service="one", state="leader"}', values: 1x40}
+      - {series: 'sema_raft_state{job="sema-twice", instance="a", service="two", state="leader"}', values: 1x40}
+      # The leader dies while Prometheus restarts, so its series is never marked as stale.
+      - {series: 'sema_raft_state{job="sema-dead", instance="a", state="leader"}', values: 1x8}
+      - {series: 'sema_raft_state{job="sema-dead", instance="b", state="leader"}', values: 0x8 1x32}
+      # Two namespaces have a cluster each.
+      - {series: 'sema_raft_state{job="sema", namespace="one", instance="a", state="leader"}', values: 1x40}
+      - {series: 'sema_raft_state{job="sema", namespace="two", instance="b", state="leader"}', values: 1x40}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertname="SemaSeveralLeaders", alertstate="firing"}[10m])', eval_time: 10m, exp_samples: []}
+
   - name: SemaNoLeader fires when all nodes are unreachable
     interval: 15s
     input_series:
