@@ -63,6 +63,33 @@ func TestCountsAreUnknownDuringOutage(t *testing.T) {
 	p.shows(group("job/"), "12 locks")
 }
 
+// A node whose Raft port is blocked still gets the status of the others, and its watch stays open.
+func TestCountsAreUnknownOnACutOffNode(t *testing.T) {
+	t.Parallel()
+	var cutOff atomic.Bool
+	s := scene{status: incident().status, semaphores: cannedLocks(cannedHolder("alice", time.Hour), "nightly")}
+	s.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+		needsLeader := r.URL.Path == "/v1/deadlocks" || r.URL.Path == "/v1/list"
+		if !needsLeader || !cutOff.Load() {
+			return false
+		}
+		http.Error(w, `{"error": {"code": "NOT_LEADER", "message": "no leader is known"}}`, http.StatusServiceUnavailable)
+		return true
+	}
+	p := open(t, s.serve(t))
+	p.hasTotals("1 0 0 0")
+	p.shows("#connection", "Live")
+
+	cutOff.Store(true)
+	p.hasTotals("? ? ? ?")
+	p.shows("#connection.lost", "Leader unreachable")
+	p.shows("#notices", "cannot reach the leader")
+
+	cutOff.Store(false)
+	p.hasTotals("1 0 0 0")
+	p.shows("#connection", "Live")
+}
+
 // The holders that a response omits may have expired.
 func TestUnlistedHoldersMakeLowerBounds(t *testing.T) {
 	t.Parallel()
