@@ -55,3 +55,15 @@ func shareOfTime(all time.Duration, part int) time.Duration {
 	}
 	return all / time.Duration(part)
 }
+
+// The nodes restart from snapshots that lack the latest grants. A watch that begins then must still show those.
+func TestChaosChecksWatchesAfterRestarts(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	report := testcluster.Chaos(t, testcluster.ChaosOptions{
+		Options:  testcluster.Options{Seed: 1, ElectionTimeout: 5 * time.Second},
+		Duration: time.Minute, Gap: 5 * time.Second, Faults: []testcluster.Fault{fault(t, "kill")}})
+	if report.Faults["kill"].Injected == 0 {
+		t.Error("no node was restarted")
+	}
+}

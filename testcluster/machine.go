@@ -41,7 +41,29 @@ type machine struct {
 	startup   *startup // non-nil while a node is starting
 	state     *fsm.Machine
 	joinAddrs []string // the other nodes' Raft addresses, once the node has to join as a new member
+	observer  startObserver
 	diskLoss
+}
+
+// A startObserver is called before a node starts. If the start succeeds, its result is called with the node, and must not
+// block or call the machine.
+type startObserver func() func(*cluster.Node)
+
+func (m *machine) setStartObserver(observer startObserver) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.observer = observer
+}
+
+// observeStart calls the machine's observer, if it has one.
+func (m *machine) observeStart() func(*cluster.Node) {
+	m.mu.Lock()
+	observer := m.observer
+	m.mu.Unlock()
+	if observer == nil {
+		return func(*cluster.Node) {}
+	}
+	return observer()
 }
 
 // startup is a call of cluster.Open in progress.
@@ -71,6 +93,7 @@ func (m *machine) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	started := m.observeStart()
 	m.net.Up()
 	node, err := cluster.Open(ctx, cfg)
 	m.mu.Lock()
@@ -83,6 +106,7 @@ func (m *machine) start(ctx context.Context) error {
 	}
 	m.node = node
 	m.history.nodeStarted(m.disk.Files())
+	started(node)
 	return nil
 }
 
