@@ -62,6 +62,9 @@ func (p *Proxy) Close() {
 	p.wg.Wait()
 }
 
+// Reopen starts a new proxy with the address and the target of a closed one.
+func (p *Proxy) Reopen() (*Proxy, error) { return listen(p.Addr(), p.dial, p.record) }
+
 // Disconnect closes all current connections and returns how many were open. Stalled data is lost.
 func (p *Proxy) Disconnect() (open int) {
 	for _, c := range p.connections() {
