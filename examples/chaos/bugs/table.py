@@ -17,6 +17,9 @@ from pathlib import Path
 import store
 import workers
 
+# These bugs get ten runs, because a run has only a few chances to find them.
+HARDEST = ("unfenced_read", "beside_election", "without_lock", "shutdown_order", "shard_checkpoint")
+
 started: list[subprocess.Popen[str]] = []
 
 
@@ -50,7 +53,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("semanode", type=lambda path: str(Path(path).resolve()), help="the path of the program")
     parser.add_argument("bugs", nargs="*", default=list(workers.BUGS), help="default: %(default)s")
-    parser.add_argument("--runs", type=int, help="of each worker (default: 10 of the two hardest, and 3 of the others)")
+    parser.add_argument("--runs", type=int, help="of each worker (default: 10 of the hardest, and 3 of the others)")
     parser.add_argument("--parallel", type=int, default=6, help="concurrent runs (default: %(default)s)")
     parser.add_argument("--busy", type=int, default=2, help="busy loops beside them (default: %(default)s)")
     args = parser.parse_args()
@@ -63,7 +66,7 @@ def main() -> int:
             start([sys.executable, "-c", f"import os\nwhile os.getppid() == {os.getpid()}: pass"])
         pending = {}
         for bug in args.bugs:
-            runs = args.runs or (10 if bug in ("unfenced_read", "beside_election") else 3)
+            runs = args.runs or (10 if bug in HARDEST else 3)
             pending[bug] = (
                 [pool.submit(run, args.semanode, bug) for _ in range(runs)],
                 [pool.submit(run, args.semanode, bug, "--fixed") for _ in range(args.runs or 3)],

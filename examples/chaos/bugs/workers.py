@@ -1,10 +1,12 @@
 """Workers with common locking bugs, and their corrected forms. Usage: workers.py BUG [--fixed]"""
 
 import random
+import signal
 import sys
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 from store import StaleToken, Store
 
@@ -12,6 +14,8 @@ import semanode
 
 TTL = 2
 WORK = 0.05  # the shortest section that the manual advises
+BATCH = 0.25
+LAST_BATCH = 1
 
 
 class Worker:
@@ -98,8 +102,61 @@ class Worker:
                 self.store.write("job", lock.token, self.cached + 1)
                 self.cached += 1
 
+    def without_lock(self) -> None:
+        """Works without the lock if Sema is unavailable"""
+        try:
+            with self.client.lock("job", ttl=TTL, wait=5) as lock:
+                self._increment("job", lock.token)
+        except semanode.Unavailable:
+            if self.fixed:
+                raise
+            self._increment("job", None)
+
+    def shutdown_order(self) -> None:
+        """A leader that resigns at SIGTERM before its last batch of 1 s"""
+
+        def finish(value: int, token: int | None) -> None:
+            time.sleep(LAST_BATCH)
+            self.store.write("job", token, value + 1)
+
+        with self.client.lock("leader", ttl=TTL) as lock, catch_sigterm() as stopping:
+            while not stopping.is_set():
+                lock.check()
+                self._increment("job", lock.token)
+            value = self.store.read("job", lock.token)
+            if self.fixed:
+                finish(value, lock.token)
+        if not self.fixed:
+            finish(value, None)
+        sys.exit()
+
+    def shard_checkpoint(self) -> None:
+        """A shard that reads its checkpoint unfenced, with batches of 250 ms"""
+
+        def consume(shard: str, lock: semanode.Lock) -> None:
+            store = Store()  # a connection belongs to one thread
+            position = store.read(shard, self._if_fixed(lock.token))
+            while not lock.lost.is_set():
+                time.sleep(BATCH)
+                position += 1
+                store.write(shard, lock.token, position)
+
+        with self.client.spread("feeds", ["0", "1", "2"], consume, ttl=TTL) as worker:
+            worker.wait()
+
 
 BUGS = {name: method.__doc__ for name, method in vars(Worker).items() if not name.startswith("_")}
+
+
+@contextmanager
+def catch_sigterm() -> Iterator[threading.Event]:
+    """Within the block, SIGTERM sets the event instead of ending the process."""
+    received = threading.Event()
+    previous = signal.signal(signal.SIGTERM, lambda *_: received.set())
+    try:
+        yield received
+    finally:
+        signal.signal(signal.SIGTERM, previous)
 
 
 def repeat(step: Callable[[], None]) -> None:
