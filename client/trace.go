@@ -2,11 +2,13 @@ package client
 
 import (
 	"context"
+	"errors"
 	"path"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -21,6 +23,19 @@ func (c *caller) startSpan(ctx context.Context, fullMethod string) (context.Cont
 		return ctx, nil
 	}
 	return ctx, span
+}
+
+// lockAttribute is the key of a lock's name in a span.
+const lockAttribute = "sema.lock"
+
+// tracedError returns the result for a call's span. A wait that its caller ends has an unknown outcome only until its
+// undo, which has a span of its own.
+func tracedError(ctx context.Context, kind kind, err error) error {
+	endedByCaller := kind == waitCall && ctx.Err() != nil
+	if endedByCaller && errors.Is(err, sema.ErrOutcomeUnknown) {
+		return ctx.Err()
+	}
+	return err
 }
 
 func traceFailedTry(ctx context.Context, n *node, err error) {

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -114,6 +115,32 @@ func wantPaths(t *testing.T, recorder *tracetest.SpanRecorder, want ...string) {
 				all = append(all, p)
 			}
 			return fmt.Errorf("got %q", all)
+		})
+	}
+}
+
+func TestSpanOfAnEndedWaitHasTheNameAndTheReason(t *testing.T) {
+	for want, opts := range map[string]client.LockOptions{"DEADLINE_EXCEEDED": {Wait: time.Second}, "CANCELED": {}} {
+		runSimulated(t, want, func(t *testing.T) {
+			recorder := tracetest.NewSpanRecorder()
+			h := startHarness(t, 1, nil)
+			acquire(t, h.leader(), "a", "rival", time.Hour)
+			c := h.connect(client.Config{TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))})
+			ctx, cancel := context.WithCancel(t.Context())
+			defer time.AfterFunc(2*time.Second, cancel).Stop()
+			if _, err := c.Lock(ctx, "a", opts); err == nil {
+				t.Fatal("the lock was granted twice")
+			}
+
+			got := map[string]string{}
+			for _, s := range recorder.Ended() {
+				attrs := attribute.NewSet(s.Attributes()...)
+				name, _ := attrs.Value("sema.lock")
+				got[s.Name()] = name.AsString() + " " + s.Status().Description
+			}
+			if got["sema/Wait"] != "a "+want {
+				t.Errorf("got the spans %q, want a wait for a with %s", got, want)
+			}
 		})
 	}
 }

@@ -158,3 +158,27 @@ func TestClientPartitionedFromLeaderAvoidsIt(t *testing.T) {
 		}
 	})
 }
+
+// A stall makes the client more patient with a node. It must still leave a frozen leader before a try's time is over.
+func TestTryLeavesAFrozenLeaderAfterAStall(t *testing.T) {
+	t.Parallel()
+	Run(t, Options{}, func(t *testing.T, c *Cluster) {
+		cl := c.Client()
+		try := func(name string) {
+			t.Helper()
+			lock, err := cl.TryLock(t.Context(), name, client.LockOptions{Wait: time.Second})
+			testutil.Must(t, err)
+			testutil.Must(t, lock.Unlock(t.Context()))
+		}
+		try("first")
+		for _, id := range c.IDs() {
+			c.Pause(id)
+			defer time.AfterFunc(4*time.Second, func() { c.Resume(id) }).Stop()
+		}
+		try("stalled")
+		time.Sleep(4 * time.Second)
+
+		c.Pause(c.Leader().ID())
+		try("frozen")
+	})
+}
