@@ -18,6 +18,7 @@ final class FirstResponse {
     private final Loop loop;
     private final Map<Node, String> causes = new LinkedHashMap<>();
     private boolean settled;
+    private long settledAt;
 
     FirstResponse(Loop loop) {
         this.loop = loop;
@@ -42,7 +43,15 @@ final class FirstResponse {
     }
 
     void received() {
-        settled = true;
+        if (!settled) {
+            settled = true;
+            settledAt = loop.now();
+        }
+    }
+
+    /** Returns when the first response arrived or the warning was logged. Until then, it returns the current time. */
+    long settledAt() {
+        return settled ? settledAt : loop.now();
     }
 
     private void warnAfter(int steps) {
@@ -53,7 +62,7 @@ final class FirstResponse {
             loop.after(STEP, () -> warnAfter(steps - 1));
             return;
         }
-        settled = true;
+        received();
         StringJoiner message = new StringJoiner(", ", "no response from any node: ", "");
         causes.forEach((node, cause) -> message.add(node + " (" + cause + ")"));
         loop.warn(message.toString());

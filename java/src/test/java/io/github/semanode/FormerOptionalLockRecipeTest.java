@@ -7,7 +7,6 @@ import static java.util.concurrent.CompletableFuture.completedFuture;
 import static java.util.concurrent.TimeUnit.SECONDS;
 import static org.assertj.core.api.Assertions.assertThat;
 
-import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
@@ -18,8 +17,8 @@ import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Test;
 
-/** Follows the Java row of the recipe "Work that may run without its lock", with both of its limits in virtual time. */
-class OptionalLockRecipeTest extends VirtualTimeFixture {
+/** Follows the recipe of 30285387 for work that may run without its lock, which programs have copied. */
+class FormerOptionalLockRecipeTest extends VirtualTimeFixture {
     private enum Run {
         UNDER_LOCK,
         WITHOUT_LOCK
@@ -31,25 +30,6 @@ class OptionalLockRecipeTest extends VirtualTimeFixture {
     private final AtomicBoolean claimed = new AtomicBoolean();
     private final List<Run> runs = new CopyOnWriteArrayList<>();
     private final CompletableFuture<Void> endOfWork = new CompletableFuture<>();
-
-    @Test
-    void rowHasTheCallsAndLimitsOfTheseTests() throws IOException {
-        List<String> rows = Manual.read("docs/guides/recipes.md")
-                .lines()
-                .dropWhile(line -> !line.equals("## Work that may run without its lock"))
-                .skip(1)
-                .takeWhile(line -> !line.startsWith("## "))
-                .filter(line -> line.startsWith("| Java |"))
-                .toList();
-        assertThat(rows)
-                .singleElement()
-                .asString()
-                .contains(
-                        "Set `waitLimit` to " + WAIT_LIMIT_MILLIS + " ms",
-                        "call `orTimeout(" + TIMEOUT_SECONDS + ", SECONDS)` on the result of [`callAsync`]",
-                        "`TimeoutException` is an outage only if the block has not started",
-                        "`compareAndSet` on one `AtomicBoolean`");
-    }
 
     @Test
     void busyLockSkipsTheWork() {

@@ -30,6 +30,7 @@ import javax.net.ssl.SSLHandshakeException;
 import javax.net.ssl.TrustManagerFactory;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestInstance;
 import org.junit.jupiter.api.io.TempDir;
@@ -59,6 +60,23 @@ class TlsTest {
         foreign = Pki.create(foreignDir);
         foreign.cert("client jobs");
         cluster = new LocalCluster(1, pki.nodeFlags());
+    }
+
+    /** The first connection of a JVM takes longer than the recipe's limit. */
+    @Test
+    @Tag("scheduled")
+    void newJvmGetsItsOptionalLock() throws Exception {
+        String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
+        String output = LocalCluster.run(List.of(
+                java,
+                "-cp",
+                System.getProperty("java.class.path"),
+                OptionalLock.class.getName(),
+                cluster.endpoints().get(0),
+                pki.certificate("ca").toString(),
+                pki.certificate("jobs").toString(),
+                pki.key("jobs").toString()));
+        assertThat(output).contains(OptionalLock.Run.UNDER_LOCK.toString());
     }
 
     @AfterAll
