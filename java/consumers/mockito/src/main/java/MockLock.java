@@ -8,6 +8,7 @@ import io.github.semanode.Sema;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
+import java.util.*;
 
 /** Checks that the manual's mock runs blocks without a node or a database, and that deep stubs skip them. */
 public final class MockLock {
@@ -19,7 +20,7 @@ public final class MockLock {
 
         // The script "check" inserts the example here.
 
-        verify(TX, times(3)).commit();
+        verify(TX, times(5)).commit();
         verifyNoMoreInteractions(TX);
     }
 
@@ -33,6 +34,8 @@ public final class MockLock {
         try (Hold hold = lock.acquire()) {
             write(hold);
         }
+        write(lock.tryAcquire().orElseThrow());
+        write(lock.tryAcquire(Duration.ofSeconds(1)).orElseThrow());
     }
 
     private static String write(Hold hold) throws SQLException {

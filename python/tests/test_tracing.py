@@ -1,0 +1,120 @@
+"""The wrapper of docs/reference/metrics.md, with the OpenTelemetry SDK."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import time
+from contextlib import asynccontextmanager, contextmanager
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from support import PATIENCE, eventually
+
+import semanode
+from semanode.testing import FakeCluster
+
+pytest.importorskip("opentelemetry.sdk")
+
+from opentelemetry.sdk.metrics import MeterProvider
+from opentelemetry.sdk.metrics.export import InMemoryMetricReader
+from opentelemetry.sdk.trace import TracerProvider
+from opentelemetry.sdk.trace.export import SimpleSpanProcessor
+from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+from opentelemetry.trace import StatusCode
+
+PAGE = Path(__file__).parents[2] / "docs/reference/metrics.md"
+FOR_COROUTINES = {
+    "@contextmanager": "@asynccontextmanager",
+    "def traced": "async def traced",
+    "with lock:": "async with lock:",
+}
+
+
+class Wrapper:
+    """Runs blocking work under the page's wrapper, or under the form for coroutines that the page describes."""
+
+    def __init__(self, is_async):
+        self.fake = FakeCluster()
+        self._is_async = is_async
+        self._spans = InMemorySpanExporter()
+        self._reader = InMemoryMetricReader()
+        tracers = TracerProvider(shutdown_on_exit=False)
+        tracers.add_span_processor(SimpleSpanProcessor(self._spans))
+        meters = MeterProvider([self._reader], shutdown_on_exit=False)
+
+        [source] = re.findall(r"^```python\n(.*?)^```", PAGE.read_text("utf-8"), re.M | re.S)
+        if is_async:
+            for old, new in FOR_COROUTINES.items():
+                source = source.replace(old, new)
+        names = {"trace": tracers, "metrics": meters, "semanode": semanode, "time": time}
+        names |= {"contextmanager": contextmanager, "asynccontextmanager": asynccontextmanager}
+        exec(source, names)
+        self._traced = names["traced"]
+
+    async def run(self, name, work, **options):
+        lock = self.fake.client().lock(name, **options)
+        if self._is_async:
+            async with self._traced(lock) as held:
+                return await asyncio.to_thread(work, held)
+
+        def in_thread():
+            with self._traced(lock) as held:
+                return work(held)
+
+        return await asyncio.to_thread(in_thread)
+
+    def result(self):
+        [span] = self._spans.get_finished_spans()
+        points = {"lock.wait": [], "lock.errors": []}
+        for resource in self._reader.get_metrics_data().resource_metrics:
+            for scope in resource.scope_metrics:
+                points |= {metric.name: metric.data.data_points for metric in scope.metrics}
+        return SimpleNamespace(
+            name=span.attributes["sema.lock"],
+            failed=span.status.status_code is StatusCode.ERROR,
+            acquired="acquired" in [event.name for event in span.events],
+            waits=sum(point.count for point in points["lock.wait"]),
+            errors=[point.attributes["type"] for point in points["lock.errors"]],
+        )
+
+
+@pytest.fixture(params=[False, True], ids=["threads", "coroutines"])
+def wrapper(request):
+    return Wrapper(is_async=request.param)
+
+
+async def test_span_shows_a_wait(wrapper):
+    client = wrapper.fake.client()
+    async with client.lock("report"):
+        call = asyncio.create_task(wrapper.run("report", lambda lock: lock.token))
+        await eventually(lambda: client.get("report").result().waiting, "the wrapper waits")
+    assert await call
+    assert wrapper.result() == SimpleNamespace(name="report", failed=False, acquired=True, waits=1, errors=[])
+
+
+async def test_span_shows_a_busy_lock(wrapper):
+    async with wrapper.fake.client().lock("report"):
+        with pytest.raises(semanode.LockHeld):
+            await asyncio.create_task(wrapper.run("report", pytest.fail, wait=0))
+    expected = SimpleNamespace(name="report", failed=True, acquired=False, waits=0, errors=["LockHeld"])
+    assert wrapper.result() == expected
+
+
+async def test_span_shows_a_loss(wrapper):
+    def work(lock):
+        wrapper.fake.lose("report")
+        assert lock.lost.wait(PATIENCE)
+
+    with pytest.raises(semanode.LockLost):
+        await wrapper.run("report", work)
+    expected = SimpleNamespace(name="report", failed=True, acquired=True, waits=1, errors=["LockLost"])
+    assert wrapper.result() == expected
+
+
+async def test_failed_work_is_no_error_of_the_lock(wrapper):
+    with pytest.raises(ZeroDivisionError):
+        await wrapper.run("report", lambda _: 1 / 0)
+    assert wrapper.result() == SimpleNamespace(name="report", failed=True, acquired=True, waits=1, errors=[])
+    assert (await wrapper.fake.client().get("report")).free
