@@ -154,7 +154,7 @@ func TestSimulateNamesCauses(t *testing.T) {
 		"broken commit":                   `broken SQL: "COMMIT of ledger_test.go.*foreign key`,
 		"failing write":                   `(?s)inconclusive.*never succeeded:\s+"COMMIT of.*rolled the transaction back`,
 		"idle write":                      `(?s)inconclusive.*never succeeded:\s+"COMMIT of`,
-		"stale write":                     `(?s)inconclusive.*never succeeded:\s+"COMMIT of.*sema_fence has the tokens of an earlier run`,
+		"stale write":                     `(?s)inconclusive.*never succeeded:\s+"COMMIT of.*sema_fence may have the tokens of an earlier run`,
 		"exempt credit":                   `"\(\*ledger\).credit" includes the token check in "INSERT at ledger_test.go`,
 		"mutex":                           `(?s)stalled on a mutex.*SimulateOptions.Exempt. A fenced transaction cannot be exempt`,
 		"mutex, exempt prefix":            "stalled on a mutex",
