@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -176,4 +177,65 @@ func TestViewsShareClockFormat(t *testing.T) {
 	p.shows(details("nightly"), "since "+granted)
 	p.press("#to-history")
 	p.until(`/^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d$/.test(document.querySelector('#records .when')?.textContent)`)
+}
+
+func TestOutageBeginsWithTheHealthLine(t *testing.T) {
+	t.Parallel()
+	const rawError = "n1 cannot reach n2: connection error: i/o timeout"
+	nodes := []object{{"id": "n1", "commitIndex": 8, "appliedIndex": 7}, {"id": "n2", "commitIndex": 8, "appliedIndex": 6}}
+	url := scene{status: object{"nodes": nodes, "warnings": []string{rawError}}}.serve(t)
+	for _, view := range []string{"", "?view=history"} {
+		p := open(t, url+view)
+		p.shows("#cluster.bad summary", "No leader", "n1: 1 entry behind", "n2: 2 entries behind", "1 warning")
+		p.shows("#notices", "The cluster has no leader")
+		p.until(`document.getElementById('cluster').offsetTop < document.getElementById('notices').offsetTop`)
+		if strings.Contains(p.text(), rawError) {
+			t.Errorf("the error is visible before a click:\n%s", p.text())
+		}
+		p.press("#cluster > summary")
+		p.shows("#cluster", rawError)
+	}
+}
+
+func TestCountsOfExpiredLocksLeadToThem(t *testing.T) {
+	t.Parallel()
+	expired := cannedHolder("crashed", -time.Minute)
+	url := scene{status: incident().status, semaphores: slices.Concat(
+		cannedLocks(cannedHolder("alice", time.Hour), numbered("job/%d", 300)...),
+		cannedLocks(expired, "job/z", "tenant-z"))}.serve(t)
+	const firstRows = `[...document.querySelectorAll('#semaphores tr')].slice(0, 3).map((row) => row.dataset.key).join()`
+
+	p := open(t, url)
+	p.shows("#totals .overdue", "2 expired")
+	p.press("#to-expired[href]")
+	p.until(firstRows + ` === 'row job/z,row tenant-z,row job/0'`)
+
+	p.navigate(url)
+	p.press(group("job/") + " a.overdue[href]")
+	p.until(firstRows + ` === 'row job/z,row job/0,row job/1'`)
+
+	p.navigate(url + "?prefix=job/1")
+	p.hasTotals("111 0 0 0")
+	p.until(`!document.getElementById('to-expired').hasAttribute('href')`)
+}
+
+func TestOverviewShowsTheOwnerOfAWorkersProgram(t *testing.T) {
+	t.Parallel()
+	const suffix = "#996db6e9219210be@bbfd16a.19421.ce78965c"
+	member := cannedHolder("feed-worker:1"+suffix, time.Hour)
+	p := open(t, scene{status: incident().status, semaphores: slices.Concat(
+		cannedLocks(member, "group"),
+		cannedLocks(member, numbered("workers/%d", 10)...),
+		cannedLocks(cannedHolder("build#17@ci", time.Hour), "other"))}.serve(t))
+	p.shows(row("group"), "feed-worker:1")
+	p.shows(group("workers/"), "feed-worker:1")
+	p.shows(row("other"), "build#17@ci")
+	if strings.Contains(p.text(), "996db6e9") {
+		t.Errorf("the overview shows the suffix:\n%s", p.text())
+	}
+
+	p.press(row("group") + " .toggle")
+	p.shows(details("group"), suffix)
+	p.press(group("workers/") + " .toggle")
+	p.shows(groupDetails("workers/"), suffix)
 }

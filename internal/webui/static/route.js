@@ -40,6 +40,18 @@ export function link(to, ...children) {
 /** Returns the route to the history of a name, or of all names with a prefix. @param {string} name */
 export const historyOf = (name, isPrefix = false) => ({ view: 'history', prefix: name, exact: isPrefix ? '' : 'true' });
 
+/**
+ * Makes an element a link to the locks with the expired ones first, or plain text if there are none.
+ * @param {Element} anchor @param {number} expired @param {Route} filters
+ */
+export function linkToExpired(anchor, expired, { prefix = '', search = '' }) {
+  if (expired > 0) {
+    anchor.setAttribute('href', urlOf({ prefix, search, sort: 'left' }));
+  } else {
+    anchor.removeAttribute('href');
+  }
+}
+
 /** Returns a link to the history of a name, unless the user may not read the name. @param {string} name */
 export const nameLink = (name) => (name === hiddenName ? isolated(name) : link(historyOf(name), isolated(name)));
 
@@ -51,10 +63,10 @@ export function usageLink({ name, prefix }, filters = {}) {
 
 // All links lead to views of this page. Following them without a reload keeps the watch open.
 document.addEventListener('click', (event) => {
-  const target = event.target instanceof Element ? event.target.closest('a') : null;
+  const target = event.target instanceof Element ? event.target.closest('a[href]') : null;
   if (target && !event.ctrlKey && !event.metaKey && !event.shiftKey && !event.altKey) {
     event.preventDefault();
-    navigate(target.href);
+    navigate(target.getAttribute('href') ?? '');
     scrollTo(0, 0);
     if (!target.closest('nav')) {
       document.querySelector('main')?.focus({ preventScroll: true });

@@ -47,3 +47,9 @@ export function waitingText(waiting, since) {
 export function restText(counts, mark) {
   return counts.filter(([n]) => n > 0).map(([n, what]) => `${new Count(n, mark)} ${what}`).join(', ');
 }
+
+/** The key and the process that a client appends to the owner of a worker's membership in a spread. */
+const memberSuffix = /#[0-9a-f]{16}(@[0-9a-f]{1,8}\.\d+\.[0-9a-f]{1,8})?$/;
+
+/** Returns an owner as the program has set it. The details show all of it. @param {string} owner */
+export const programOwner = (owner) => owner.replace(memberSuffix, '') || owner;

@@ -3,6 +3,7 @@
 
 import { deadlockCount } from './deadlocks.js';
 import { byID, setText } from './dom.js';
+import { linkToExpired, route } from './route.js';
 import { Tally } from './tally.js';
 
 /** @import { Semaphore } from './api.js' */
@@ -18,6 +19,7 @@ export function drawTotals(locks, mark, outage) {
   drawTotal('held', known ? held : null, '');
   drawTotal('waiting', known ? waiting : null, '');
   drawTotal('expired', known ? expired : null, 'overdue');
+  linkToExpired(byID('to-expired'), known ? expired.value : 0, route());
 
   const deadlocks = outage ? null : deadlockCount();
   drawTotal('deadlocks', deadlocks, 'bad');
@@ -32,5 +34,5 @@ export function drawTotals(locks, mark, outage) {
 function drawTotal(name, count, alarm) {
   const number = byID(`total-${name}`);
   setText(number, count ? String(count) : '?');
-  number.parentElement.className = count && count.value > 0 ? alarm : '';
+  number.closest('li').className = count && count.value > 0 ? alarm : '';
 }
