@@ -12,9 +12,15 @@ type panel struct {
 	Type, Title string
 	Panels      []panel // of a collapsed row
 	Targets     []struct{ Instant, Range bool }
-	Options     struct{ Legend struct{ Calcs []string } }
+	Options     struct {
+		ColorMode string
+		Legend    struct{ Calcs []string }
+	}
 	FieldConfig struct {
-		Defaults struct{ Mappings []mapping }
+		Defaults struct {
+			Mappings   []mapping
+			Thresholds *struct{}
+		}
 	}
 }
 
@@ -63,5 +69,15 @@ func TestPanelsShowOnlyCurrentValues(t *testing.T) {
 	}
 	if checked == 0 {
 		t.Error("the dashboard has no panel with a single value")
+	}
+}
+
+// Without thresholds, Grafana shows a number below 80 in green and a larger one in red, whatever it counts.
+func TestCountsHaveNoDefaultColors(t *testing.T) {
+	for _, p := range readPanels(t) {
+		usesDefaults := p.Type == "stat" && p.Options.ColorMode != "none" && p.FieldConfig.Defaults.Thresholds == nil
+		if usesDefaults && p.Title != "Leader" { // it shows a name, and "No leader" in red
+			t.Errorf("%q has the default colors: set thresholds, or colorMode to none", p.Title)
+		}
 	}
 }
