@@ -117,6 +117,19 @@ describe("the installed package", { concurrency: 4 }, () => {
     assert.match(await runProgram("plain.cjs"), quickStartOutput);
   });
 
+  test("runs in Deno with the permissions of the manual", { skip: !process.env.SEMA_DENO }, async () => {
+    const page = readFileSync(join(source, "../docs/reference/typescript-runtimes.md"), "utf8");
+    const [, command] = /`deno (run [^`]*)`/.exec(page);
+    cpSync(join(source, "test/programs/lock-and-spread.js"), join(project, "deno.mjs"));
+    const node = await startNode();
+    try {
+      const variables = { SEMANODE_ENDPOINTS: node.endpoints.join(), DENO_NO_UPDATE_CHECK: "1" };
+      await run(project, [process.env.SEMA_DENO, ...command.split(" "), "deno.mjs"], variables);
+    } finally {
+      await node.stop();
+    }
+  });
+
   test("exports the same objects to import and require", async () => {
     const program = `const assert = require("node:assert");
       for (const entry of ["semanode", "semanode/testing"]) import(entry).then((imported) => {
@@ -143,7 +156,8 @@ describe("the installed package", { concurrency: 4 }, () => {
     await run(dir, ["npm", "ci", "--include=dev", "--ignore-scripts"]);
 
     const [, deposit] = /^```ts\n(.*?)^```/ms.exec(readFileSync(join(source, "../docs/guides/fencing.md"), "utf8"));
-    const application = await transform(`${clientSetup}${deposit}export { client, deposit };`, { format: "cjs" });
+    const program = `${clientSetup}${deposit}export { client, deposit };`;
+    const application = await transform(program, { loader: "ts", format: "cjs" });
     writeFileSync(join(dir, "application.js"), application.code);
     const nodeExample = laterExamples.find((text) => text.includes("startNode"));
     const files = {

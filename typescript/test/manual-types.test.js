@@ -1,0 +1,28 @@
+// Every block that is marked as TypeScript compiles with "tsc --strict".
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { join } from "node:path";
+import { test } from "node:test";
+import { assertCompiles, blocksOf, CLIENT, root } from "./manual-types.js";
+
+const CONTEXTS = {
+  "docs/guides/fencing.md": [CLIENT],
+  "typescript/README.md": [""],
+};
+
+const COMPILED_ELSEWHERE = [
+  "docs/clients/typescript.md", // package.test.js
+  "docs/guides/scheduled-jobs.md", // package.test.js
+  "docs/guides/fencing-typescript.md", // layers/types.test.js
+  "docs/guides/web.md", // its blocks are excerpts of examples/web/express
+];
+
+for (const [page, contexts] of Object.entries(CONTEXTS)) {
+  test(`the blocks of ${page} compile`, () => assertCompiles(page, contexts, join(root, "typescript/node_modules")));
+}
+
+test("no other page has a TypeScript block", () => {
+  const pages = execFileSync("git", ["ls-files", "*.md"], { cwd: root, encoding: "utf8" }).trim().split("\n");
+  const withBlocks = pages.filter((page) => blocksOf(page).length > 0);
+  assert.deepEqual(withBlocks.sort(), [...Object.keys(CONTEXTS), ...COMPILED_ELSEWHERE].sort());
+});
