@@ -48,7 +48,7 @@ var (
 	inlineCode   = regexp.MustCompile("`(semanode [^`]+)`")
 	callInLine   = regexp.MustCompile(`(?:^|[ (]|(?:^|\s)\./)semanode (.*)`)
 	otherProgram = regexp.MustCompile(`\binstall |\bsystemctl |\bhelm (upgrade|rollback) |\bkubectl .* (scale|create|patch) `) // commands in which "semanode" names a file or an object
-	substitution = regexp.MustCompile(`"\$\([^()]*\)"`)
+	substitution = regexp.MustCompile(`"[^" ]*\$\([^()]*\)"`)
 	endOfCall    = regexp.MustCompile(` #| ?[|;&)>]|$`)
 )
 
@@ -171,7 +171,7 @@ type docRunner struct {
 func newDocRunner(t *testing.T) *docRunner {
 	t.Helper()
 	testutil.Slow(t)
-	needPrograms(t, "bash")
+	needPrograms(t, "dash")
 	doc := &docRunner{t: t, dir: t.TempDir(), data: filepath.Join(dataDir(t), "data"), addrs: map[string]string{}}
 	doc.program("semanode", fmt.Sprintf("%s exec '%s' \"$@\"", asSemanode, os.Args[0]))
 	doc.program("backup.sh", `echo "backed up under token $SEMA_TOKEN"`)
@@ -213,11 +213,11 @@ func (doc *docRunner) block(page, with string) string {
 	return ""
 }
 
-// begin starts a shell script.
+// begin starts a shell script in dash, which is /bin/sh on Debian and has none of Bash's extensions.
 func (doc *docRunner) begin(text string) *process {
 	p := &process{t: doc.t, args: text, done: make(chan struct{})}
 	// Programs inherit the shell's stdin, which keeps them running (see childMain).
-	p.cmd = exec.Command("bash", "-c", `trap 'echo "command failed with $?: $BASH_COMMAND" >&2' ERR`+"\n"+text)
+	p.cmd = exec.Command("dash", "-c", text)
 	p.cmd.Dir = doc.dir
 	p.cmd.Env = slices.Concat(os.Environ(), []string{"PATH=" + doc.dir + ":" + os.Getenv("PATH"), "TMPDIR=" + filepath.Dir(doc.data),
 		endpointsEnv + "=" + doc.localize("127.0.0.1:7362")}, doc.env)
@@ -227,15 +227,20 @@ func (doc *docRunner) begin(text string) *process {
 	return p
 }
 
-// run runs a shell script and returns its stdout. Only commands that contain one of fails may fail.
+// run runs a shell script and returns its stdout. Only the commands whose last line contains one of fails may fail.
 func (doc *docRunner) run(text string, fails ...string) string {
 	doc.t.Helper()
-	r := doc.begin(text).result()
-	for line := range strings.Lines(r.stderr) {
-		if strings.HasPrefix(line, "command failed") && !slices.ContainsFunc(fails, func(f string) bool { return f != "" && strings.Contains(line, f) }) {
-			doc.t.Errorf("%s\nstdout:\n%sstderr:\n%s", text, r.stdout, r.stderr)
-			break
+	lines := strings.Split(text, "\n")
+	for i, line := range lines {
+		mayFail := slices.ContainsFunc(fails, func(f string) bool { return f != "" && strings.Contains(line, f) })
+		if mayFail {
+			command, _, _ := strings.Cut(line, " #")
+			lines[i] = command + " || true"
 		}
+	}
+	r := doc.begin("set -e\n" + strings.Join(lines, "\n")).result()
+	if r.code != exitOK {
+		doc.t.Errorf("%s\nexited with %d; stdout:\n%sstderr:\n%s", text, r.code, r.stdout, r.stderr)
 	}
 	return r.stdout
 }

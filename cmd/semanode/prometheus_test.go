@@ -32,13 +32,13 @@ const (
 	dashboardFile = "../../deploy/grafana/sema.json"
 )
 
-// findPrometheusProgram returns the path of prometheus or promtool, or skips the test.
+// findPrometheusProgram returns the path of prometheus, promtool or the node exporter, or skips the test.
 func findPrometheusProgram(t *testing.T, program string) string {
 	t.Helper()
 	testutil.Long(t)
 	path, err := exec.LookPath(program)
 	if err != nil {
-		testutil.Missing(t, "PROMETHEUS", "%s is not installed (apt-get install prometheus)", program)
+		testutil.Missing(t, "PROMETHEUS", "%s is not installed (apt-get install prometheus prometheus-node-exporter)", program)
 	}
 	return path
 }
