@@ -174,10 +174,12 @@ func (h *memberHistory) step() {
 		h.note("kill", m)
 		m.kill(false)
 	}
-	h.acquire(ctx)
+	h.acquire()
 }
 
-func (h *memberHistory) acquire(ctx context.Context) {
+func (h *memberHistory) acquire() {
+	ctx, cancel := context.WithTimeout(context.Background(), historyStepTimeout)
+	defer cancel()
 	leader := h.c.currentLeader()
 	if leader == nil {
 		return
@@ -193,7 +195,11 @@ func (h *memberHistory) move(ctx context.Context, m *machine) {
 	h.note("move", m)
 	m.kill(false)
 	m.cfg.RaftAddr = fmt.Sprintf("%s:%d", m.id, 8000+len(h.steps))
+	m.cfg.RaftAdvertise = m.cfg.RaftAddr
 	_ = m.restart(ctx)
+	if h.chance.IntN(4) > 0 { // an unfinished move excuses a majority, so most must finish
+		time.Sleep(3 * h.c.opts.ElectionTimeout)
+	}
 }
 
 func (h *memberHistory) transferTo(ctx context.Context, m *machine) {
