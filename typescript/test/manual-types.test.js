@@ -22,7 +22,8 @@ for (const [page, contexts] of Object.entries(CONTEXTS)) {
 }
 
 test("no other page has a TypeScript block", () => {
-  const pages = execFileSync("git", ["ls-files", "*.md"], { cwd: root, encoding: "utf8" }).trim().split("\n");
+  const args = ["ls-files", "--cached", "--others", "--exclude-standard", "*.md"];
+  const pages = execFileSync("git", args, { cwd: root, encoding: "utf8" }).trim().split("\n");
   const withBlocks = pages.filter((page) => blocksOf(page).length > 0);
   assert.deepEqual(withBlocks.sort(), [...Object.keys(CONTEXTS), ...COMPILED_ELSEWHERE].sort());
 });
