@@ -12,6 +12,7 @@ import time
 import uuid
 from collections.abc import AsyncIterator
 from contextlib import aclosing, suppress
+from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -231,7 +232,10 @@ async def test_watch_fails_over_to_another_node(caller: Caller, cluster: Nodes, 
         assert again.restart and again.synced
         while not again.semaphores:  # the new node may apply the last commit only after the next election
             again = await anext(changes)
-        assert again.semaphores == first.semaphores
+        (before,), (after,) = first.semaphores, again.semaphores
+        # An election postpones the expiry, and may end before the watch resumes.
+        postponed = replace(before.holders[0], expires_at=after.holders[0].expires_at)
+        assert after == replace(before, holders=(postponed,))
         await caller.backend.release(name, hold.token)
         assert (await anext(changes)).semaphores[0].holding == 0
 
