@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/testutil"
 )
 
 // startForContract is like start, but also keeps the times that locks report from shifting during a contract suite.
@@ -32,7 +31,7 @@ func (via route) startForContract(t *testing.T, secure bool) string {
 			return endpoint
 		}
 		for _, id := range []string{"follower", "leader"} {
-			testutil.Until(t, "node "+id+" leads", succeeds(t, endpoint, secure, "transfer-leadership", id))
+			makeLeader(t, currentProgram(t), id, operatorFlags(endpoint, secure))
 		}
 	}
 }
