@@ -30,7 +30,7 @@ func watchRestarts(c *Cluster) *restartWatcher {
 	w := &restartWatcher{c: c}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	for _, m := range c.machines {
-		m.setStartObserver(w.beforeStart)
+		m.setStartObserver(func() func(*cluster.Node) { return w.beforeStart(m) })
 	}
 	return w
 }
@@ -44,8 +44,8 @@ func (w *restartWatcher) stop() []error {
 	return w.errs
 }
 
-// beforeStart implements [startObserver].
-func (w *restartWatcher) beforeStart() func(*cluster.Node) {
+// beforeStart is the [startObserver] of a machine.
+func (w *restartWatcher) beforeStart(m *machine) func(*cluster.Node) {
 	var held []fsm.Deadline
 	state := w.newestState()
 	for next, more := "", true; more; more = next != "" {
@@ -55,12 +55,12 @@ func (w *restartWatcher) beforeStart() func(*cluster.Node) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if w.ctx.Err() == nil {
-			w.watches.Go(func() { w.watch(node, held) })
+			w.watches.Go(func() { w.watch(m, node, held) })
 		}
 	}
 }
 
-func (w *restartWatcher) watch(node *cluster.Node, held []fsm.Deadline) {
+func (w *restartWatcher) watch(m *machine, node *cluster.Node, held []fsm.Deadline) {
 	cl := node.Client()
 	defer func() { _ = cl.Close() }() // the node may have stopped
 	var view client.View
@@ -69,6 +69,7 @@ func (w *restartWatcher) watch(node *cluster.Node, held []fsm.Deadline) {
 			return
 		}
 		if view.Apply(change) {
+			m.gate.Pass(w.ctx.Done()) // newestState leaves out a paused node, and the other nodes may be behind its watch
 			w.check(node, &view, held)
 			return
 		}
@@ -92,19 +93,31 @@ func (w *restartWatcher) check(node *cluster.Node, view *client.View, held []fsm
 // newestState returns the most advanced state among the nodes that are not paused, including those that have stopped. A
 // paused node may hold the mutex of its state.
 func (w *restartWatcher) newestState() *fsm.Machine {
-	newest := fsm.New()
+	var states []*fsm.Machine
+	var newestTerm uint64
 	for _, m := range w.c.machines {
-		if !m.gate.IsShut() && isAhead(m.replica().Progress(), newest.Progress()) {
-			newest = m.replica()
+		if !m.gate.IsShut() {
+			state := m.replica()
+			states = append(states, state)
+			newestTerm = max(newestTerm, state.Facts().Term)
+		}
+	}
+	newest := fsm.New()
+	for _, state := range states {
+		facts := state.Facts()
+		// A state of an earlier term can have a later cluster time, if a revert has made the cluster lose its last entries.
+		isOfEarlierTerm := facts.Term != 0 && facts.Term < newestTerm
+		if !isOfEarlierTerm && isAhead(facts, newest.Facts()) {
+			newest = state
 		}
 	}
 	return newest
 }
 
-// isAhead compares two states. A state that was just loaded from a snapshot has no index.
-func isAhead(p, other fsm.Progress) bool {
-	if p.Clock != other.Clock {
-		return p.Clock > other.Clock
+// isAhead compares two states. A state that was just loaded from a snapshot has no index or term.
+func isAhead(f, other fsm.Facts) bool {
+	if f.Clock != other.Clock {
+		return f.Clock > other.Clock
 	}
-	return p.Index > other.Index
+	return f.Index > other.Index
 }
