@@ -16,7 +16,8 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// A divertingTransport can deliver a leader's entries to one node alone, and send that node a request to take over.
+// A divertingTransport copies a leader's entries to one node, because Raft does not always send a node its own removal. It
+// can also deliver them to that node alone, and send that node a request to take over.
 type divertingTransport struct {
 	fullTransport
 	diverts atomic.Bool
@@ -40,11 +41,14 @@ func (t *divertingTransport) AppendEntries(id raft.ServerID, addr raft.ServerAdd
 	}
 	target := t.target
 	t.mu.Unlock()
-	if !t.diverts.Load() || len(args.Entries) == 0 || id == target.ID {
+	if target.ID == "" || len(args.Entries) == 0 || id == target.ID {
 		return t.fullTransport.AppendEntries(id, addr, args, resp)
 	}
 	err := t.fullTransport.AppendEntries(target.ID, target.Address, args, new(raft.AppendEntriesResponse))
-	return errors.Join(errors.New("the entries were diverted"), err)
+	if t.diverts.Load() {
+		return errors.Join(errors.New("the entries were diverted"), err)
+	}
+	return t.fullTransport.AppendEntries(id, addr, args, resp) // awaitLogs reports a copy that has failed
 }
 
 func (t *divertingTransport) choose(nodeID string) {
