@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/semanode/sema/internal/network/clientport"
 	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/testcluster/history"
 	"github.com/semanode/sema/testcluster/internal/callfault"
@@ -54,8 +55,9 @@ func newHTTPCaller(stop context.Context, machine HTTPMachine, rec *history.Recor
 		numbers:   attemptNumbers{client: machine.Name},
 		roundTrip: roundTrip, timeout: 4*time.Second + 5*roundTrip,
 		transport: &http.Transport{
-			DialContext:     func(ctx context.Context, _, addr string) (net.Conn, error) { return machine.Dial(ctx, addr) },
-			IdleConnTimeout: 50 * time.Second, // less than a node's, so that no request races with the close
+			DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return machine.Dial(ctx, addr) },
+			// A node closes a connection that has sent no request by its HandshakeTimeout. No request must race with that.
+			IdleConnTimeout: clientport.HandshakeTimeout / 2,
 		},
 	}
 }
