@@ -92,8 +92,9 @@ class RestartDelayTest extends VirtualTimeFixture {
         respond(crashed, healthy);
         FakeCall read = nextRead();
         jumpTo(TTL_SECONDS * 1_000 - 1);
+        nextRead(); // The client has repeated the slow read on another node.
         read.describe(group(crashed, healthy));
-        assertThat(arrived(WAIT)).isEmpty();
+        nextRead(); // Its time limit must start before the clock moves.
         jumpTo(TTL_SECONDS * 1_000);
         next(WAIT);
     }
