@@ -16,13 +16,33 @@ import (
 const turnsPerTimeout = 5
 
 // slowDiskTimeouts is the number of election timeouts without a leader after which a node with a slow
-// disk campaigns. A slow leader is better than none.
-const slowDiskTimeouts = 3
+// disk campaigns. A slow leader is better than none. The wait can occur twice in one outage, because a
+// delayed message from the former leader restarts it, and both waits must fit in the five election
+// timeouts that an outage may last.
+const slowDiskTimeouts = 2
 
 // mayCampaign reports whether this node may request pre-votes. It can vote regardless.
 func (t *Transport) mayCampaign() bool {
 	r := t.raft.Load() // nil if raft campaigns before New has stored it
-	return r == nil || !t.store.TooSlowToLead() || time.Since(r.LastContact()) > slowDiskTimeouts*t.cfg.ElectionTimeout
+	return r == nil || !t.store.TooSlowToLead() || time.Since(r.LastContact()) >= slowDiskTimeouts*t.cfg.ElectionTimeout
+}
+
+// delayCampaign delays a pre-vote request until this node may campaign, and reports whether it may by then.
+//
+// Raft starts its own campaign without consulting mayCampaign. If that failed, raft would not try again for up to two
+// of its timeouts. The delay covers the earliest such start. It is constant so that raft's random timeouts still
+// prevent split votes.
+func (t *Transport) delayCampaign() bool {
+	if t.mayCampaign() {
+		return true
+	}
+	delay := slowDiskTimeouts*t.cfg.ElectionTimeout - raftTimeout(t.cfg.ElectionTimeout)
+	select {
+	case <-time.After(delay):
+		return t.mayCampaign()
+	case <-t.backoff.ended: // the node is shutting down
+		return false
+	}
 }
 
 // StandForElection campaigns whenever the leader has failed or there is none. It runs until ctx is

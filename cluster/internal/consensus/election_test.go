@@ -75,3 +75,48 @@ func TestCandidateForgetsFailedLeader(t *testing.T) {
 		})
 	}
 }
+
+// Raft starts its own campaign at the earliest possible time.
+func TestSlowDiskDelaysRaftsCampaign(t *testing.T) {
+	const timeout = time.Second
+	const untilInterruption = 100 * time.Millisecond
+	remainingWait := slowDiskTimeouts*timeout - raftTimeout(timeout)
+	if remainingWait >= raftTimeout(timeout) {
+		t.Fatalf("raft would abandon the campaign during a delay of %v", remainingWait)
+	}
+	for name, test := range map[string]struct {
+		slow        bool
+		interrupt   func(*follower, *Transport)
+		wantAllowed bool
+		wantDelay   time.Duration
+	}{
+		"fast disk": {wantAllowed: true},
+		"slow disk": {slow: true, wantAllowed: true, wantDelay: remainingWait},
+		"the leader returns": {slow: true, wantDelay: remainingWait,
+			interrupt: func(f *follower, _ *Transport) { f.append(2, 1, 1, 1, 1) }},
+		"the node shuts down": {slow: true, wantDelay: untilInterruption,
+			interrupt: func(_ *follower, trans *Transport) { close(trans.backoff.ended) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFollower(t)
+				trans := &Transport{cfg: TransportConfig{ElectionTimeout: timeout}, store: NewStore(StoreConfig{}), backoff: newBackoff()}
+				trans.raft.Store(f.raft)
+				trans.store.health.slow.Store(test.slow)
+				if !f.append(2, 1, 1, 1, 1) {
+					t.Fatal("the leader's entries were rejected")
+				}
+				time.Sleep(raftTimeout(timeout))
+
+				if test.interrupt != nil {
+					time.AfterFunc(untilInterruption, func() { test.interrupt(f, trans) })
+				}
+				began := time.Now()
+				allowed := trans.delayCampaign()
+				if delay := time.Since(began); allowed != test.wantAllowed || delay != test.wantDelay {
+					t.Errorf("got %v after %v, want %v after %v", allowed, delay, test.wantAllowed, test.wantDelay)
+				}
+			})
+		})
+	}
+}

@@ -51,13 +51,15 @@ type Config struct {
 	Aborted chan struct{}
 }
 
+// raftTimeout returns the shortest silence of the leader after which raft itself campaigns. It is longer than the one
+// that [Raft.StandForElection] detects, so that the two do not start competing elections.
+func raftTimeout(electionTimeout time.Duration) time.Duration { return electionTimeout * 5 / 4 }
+
 func (c Config) options() *raft.Config {
 	electionTimeout := c.Transport.cfg.ElectionTimeout
 	o := raft.DefaultConfig()
 	o.LocalID = c.Member
-	// [Raft.StandForElection] detects leader failures. Raft's own detection gets a longer timeout, so
-	// that the two do not start competing elections.
-	o.HeartbeatTimeout = electionTimeout * 5 / 4
+	o.HeartbeatTimeout = raftTimeout(electionTimeout)
 	o.ElectionTimeout = o.HeartbeatTimeout
 	// A leader that was paused for less than this may keep leading, because it cannot have been
 	// replaced yet.
