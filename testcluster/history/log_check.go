@@ -200,7 +200,7 @@ func (a *logCheck) checkFinished(name string, report reporter) {
 }
 
 // checkEffects checks the locks that a command ended and granted. The ends come before the grants,
-// except for a lock that the same command granted.
+// except for a lock that the same command granted. That one ends before the next grant.
 func (a *logCheck) checkEffects(c fsm.Command, all []fsm.Effect, report reporter) {
 	due := a.changed[c.Name] // the grants were impossible before this time
 	end := func() {
@@ -223,6 +223,7 @@ func (a *logCheck) checkEffects(c fsm.Command, all []fsm.Effect, report reporter
 			continue
 		}
 		a.grant(g.Info, g.Deadline, report)
+		end()
 		if a.holds[f.Ended] == nil || slices.Contains(a.inspected, g.Info.Name) { // see checkQueue
 			continue
 		}
@@ -231,7 +232,6 @@ func (a *logCheck) checkEffects(c fsm.Command, all []fsm.Effect, report reporter
 			report("token %d of %q stayed expired for %v while %s waited for it", f.Ended, c.Name, late, g.Info.Owner)
 		}
 	}
-	end()
 }
 
 func grantedBy(f fsm.Effect) uint64 {
