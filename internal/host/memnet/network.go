@@ -33,6 +33,8 @@ type Network struct {
 	conns   map[*conn]struct{} // by the end that dialled
 	changed chan struct{}      // closed and replaced when rules or hosts change
 	closed  bool
+
+	retransmitUntil map[link]time.Time // when the last lost packet arrives; guarded by mu
 }
 
 // Latency is the range of random delays for each write on a link without faults.
@@ -40,7 +42,8 @@ type Latency struct{ Min, Max time.Duration }
 
 // New returns a network without machines. The seed determines all its random choices.
 func New(latency Latency, seed uint64) *Network {
-	n := &Network{rng: rand.New(rand.NewPCG(seed, 1)), hosts: map[string]*Host{}, conns: map[*conn]struct{}{}, changed: make(chan struct{})}
+	n := &Network{rng: rand.New(rand.NewPCG(seed, 1)), hosts: map[string]*Host{}, conns: map[*conn]struct{}{}, changed: make(chan struct{}),
+		retransmitUntil: map[link]time.Time{}}
 	n.latency = func() time.Duration {
 		if latency.Max <= latency.Min {
 			return latency.Min

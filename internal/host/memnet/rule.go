@@ -75,6 +75,7 @@ const (
 // delay returns the transit time of a packet with size bytes of data that is sent now.
 func (n *Network) delay(from, to string, size int) time.Duration {
 	d := n.latency()
+	lost := false
 	for _, r := range *n.rules.Load() {
 		if r.Block || !r.Match(from, to) {
 			continue
@@ -88,6 +89,7 @@ func (n *Network) delay(from, to string, size int) time.Duration {
 			if r.Loss == 0 || n.random() >= r.Loss {
 				break
 			}
+			lost = true
 			extra += resendAfter
 			resendAfter *= 2
 		}
@@ -96,7 +98,30 @@ func (n *Network) delay(from, to string, size int) time.Duration {
 		}
 		d += extra
 	}
+	if lost {
+		n.recordRetransmission(link{from, to}, time.Now().Add(d))
+	}
 	return d
+}
+
+// link is one direction between two machines.
+type link struct{ from, to string }
+
+func (n *Network) recordRetransmission(l link, arrival time.Time) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if arrival.After(n.retransmitUntil[l]) {
+		n.retransmitUntil[l] = arrival
+	}
+}
+
+// Retransmitting reports whether a lost packet between two machines has yet to arrive, in either direction. That can
+// take seconds after the rule that lost it was lifted.
+func (n *Network) Retransmitting(a, b string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	now := time.Now()
+	return now.Before(n.retransmitUntil[link{a, b}]) || now.Before(n.retransmitUntil[link{b, a}])
 }
 
 // refused returns the rule that refuses new connections, or nil.
@@ -125,7 +150,8 @@ func (n *Network) blocked(from, to string) *Rule {
 	return nil
 }
 
-// Impaired reports whether any rule affects the link between two machines, in either direction.
+// Impaired reports whether a rule or a lost packet affects the link between two machines, in either direction.
 func (n *Network) Impaired(a, b string) bool {
-	return slices.ContainsFunc(*n.rules.Load(), func(r *Rule) bool { return r.Match(a, b) || r.Match(b, a) })
+	hasRule := slices.ContainsFunc(*n.rules.Load(), func(r *Rule) bool { return r.Match(a, b) || r.Match(b, a) })
+	return hasRule || n.Retransmitting(a, b)
 }

@@ -87,6 +87,29 @@ func TestLossIsDelayOnly(t *testing.T) {
 	})
 }
 
+func TestRetransmissionOutlastsItsRule(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestConn(t)
+		lift := w.impose(&memnet.Rule{Delay: time.Second})
+		write(t, w.atA, "x")
+		want(t, "retransmitting after a delay", w.net.Retransmitting("a", "b"), false)
+		lift()
+
+		lift = w.impose(&memnet.Rule{Loss: 1})
+		write(t, w.atA, "y")
+		lift()
+		expectRead(t, w.atB, "x")
+		want(t, "retransmitting", w.net.Retransmitting("a", "b"), true)
+		want(t, "retransmitting, in reverse order", w.net.Retransmitting("b", "a"), true)
+		want(t, "retransmitting on another link", w.net.Retransmitting("a", "c"), false)
+		want(t, "impaired", w.net.Impaired("a", "b"), true)
+
+		expectRead(t, w.atB, "y")
+		want(t, "retransmitting after the arrival", w.net.Retransmitting("a", "b"), false)
+		want(t, "impaired after the arrival", w.net.Impaired("a", "b"), false)
+	})
+}
+
 func TestWriteBlocksOnFullWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
