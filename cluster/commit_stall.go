@@ -27,6 +27,15 @@ type commitSample struct {
 	committed, last uint64
 }
 
+func (n *Node) sampleCommits() commitSample {
+	return commitSample{
+		leading:   n.raft.State() == raft.Leader,
+		term:      n.raft.CurrentTerm(),
+		committed: n.raft.CommitIndex(),
+		last:      n.raft.LastIndex(),
+	}
+}
+
 // stalledSince reports whether a leader has committed none of the entries that it had at the previous check.
 func (s commitSample) stalledSince(previous commitSample) bool {
 	sameLeadership := s.leading && previous.leading && s.term == previous.term
@@ -40,12 +49,7 @@ func (n *Node) watchCommits(ctx context.Context) {
 	var previous commitSample
 	var stalledFor time.Duration // counted in checks, so that a process pause of any length counts as one
 	for wakeup.Sleep(ctx, stallCheckPeriod) {
-		current := commitSample{
-			leading:   n.raft.State() == raft.Leader,
-			term:      n.raft.CurrentTerm(),
-			committed: n.raft.CommitIndex(),
-			last:      n.raft.LastIndex(),
-		}
+		current := n.sampleCommits()
 		if current.stalledSince(previous) {
 			stalledFor += stallCheckPeriod
 		} else {

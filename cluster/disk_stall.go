@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -56,7 +57,10 @@ func (n *Node) shouldWaitForDisk() bool {
 	if !n.isRunning() {
 		return false
 	}
-	voters, working := n.countWorkingVoters()
+	// A leader counts the voters that it cannot reach as working. They may be able to reach each other, and its heartbeats
+	// to one of them would keep them from electing a new leader. A follower prevents no election, so it does not count them.
+	leading := n.raft.State() == raft.Leader
+	voters, working := n.countWorkingVoters(leading)
 	isJoining := voters == 0
 	othersFormMajority := working > voters/2
 	if isJoining || othersFormMajority || !n.isRunning() {
@@ -69,14 +73,39 @@ func (n *Node) shouldWaitForDisk() bool {
 	return true
 }
 
+// blockedChecksToResign leaves the other nodes a second to report that a stall affects them too.
+const blockedChecksToResign = 2
+
+// resignIfDiskBlocksCommits transfers leadership if this node's stalled disk prevents commits although the other voters
+// could form a majority. That happens if one of them lags, because it can catch up only from the leader's disk.
+// resignIfDiskIsSlow does not detect it, because no quorum of followers is ahead.
+func (n *Node) resignIfDiskBlocksCommits(ctx context.Context) {
+	var previous commitSample
+	blockedChecks := 0
+	for wakeup.Sleep(ctx, stallCheckPeriod) {
+		current := n.sampleCommits()
+		blockedChecks++
+		if !current.stalledSince(previous) || n.store.SlowOperations() == 0 {
+			blockedChecks = 0
+		}
+		previous = current
+		if blockedChecks < blockedChecksToResign {
+			continue
+		}
+		if voters, working := n.countWorkingVoters(false); working <= voters/2 {
+			continue
+		}
+		n.log.Warn("disk is stalled and blocks commits, transferring leadership")
+		if _, err := n.handOver(ctx, ""); err != nil && ctx.Err() == nil {
+			n.log.Warn("leadership transfer failed", "error", err)
+		}
+	}
+}
+
 // countWorkingVoters returns the number of voters, and how many of the other voters have a working disk.
-//
-// A leader counts the voters that it cannot reach as working. They may be able to reach each other, and its heartbeats
-// to one of them would keep them from electing a new leader. A follower prevents no election, so it does not count them.
-func (n *Node) countWorkingVoters() (voters, working int) {
+func (n *Node) countWorkingVoters(includeUnreachable bool) (voters, working int) {
 	ctx, cancel := context.WithTimeout(context.Background(), peerStatusTimeout)
 	defer cancel()
-	leading := n.raft.State() == raft.Leader
 	var count atomic.Int64
 	var wg sync.WaitGroup
 	for _, server := range n.latestMembership().Servers {
@@ -90,7 +119,7 @@ func (n *Node) countWorkingVoters() (voters, working int) {
 		wg.Go(func() {
 			st, _, err := n.fetchStatus(ctx, peerOf(server))
 			reachable := err == nil && st.Err == ""
-			if !reportsDiskStall(st) && (reachable || leading) {
+			if !reportsDiskStall(st) && (reachable || includeUnreachable) {
 				count.Add(1)
 			}
 		})

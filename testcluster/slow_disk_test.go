@@ -154,3 +154,77 @@ func TestLeaderStaysIfOtherDisksAreNoFaster(t *testing.T) {
 		})
 	}
 }
+
+// The leader needs its disk to catch up a follower that has just returned, and cannot commit without either of them.
+func TestLeaderWithStalledDiskResignsWhileAFollowerLags(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	for _, nodes := range clusterSizes() {
+		for _, callers := range []int{1, 200} {
+			t.Run(fmt.Sprintf("%d nodes, %d callers", nodes, callers), func(t *testing.T) {
+				t.Parallel()
+				Run(t, Options{Nodes: nodes}, func(t *testing.T, c *Cluster) {
+					leader := c.Leader().ID()
+					lagging := c.others(leader)[:nodes/2]
+					cl := c.ClientOf(c.others(leader)[nodes/2])
+					for _, id := range lagging {
+						c.Kill(id)
+					}
+					for i := range 600 { // more than the leader keeps in memory
+						acquired(t, cl, fmt.Sprint("missed ", i))
+					}
+					disk := c.machine(leader).disk
+					disk.Stall()
+					defer disk.Unstall()
+					for _, id := range lagging {
+						c.Start(id)
+					}
+
+					ctx, cancel := context.WithTimeout(t.Context(), ServesWithin(c.opts.ElectionTimeout))
+					defer cancel()
+					var wg sync.WaitGroup
+					for i := range callers {
+						wg.Go(func() {
+							time.Sleep(time.Duration(i) * 10 * time.Millisecond) // each call gets its own entry
+							if _, err := cl.Acquire(ctx, fmt.Sprint("after ", i), cl.Name, time.Minute); err != nil {
+								t.Errorf("no grant within the limit: %v", err)
+							}
+						})
+					}
+					wg.Wait()
+				})
+			})
+		}
+	}
+}
+
+// Another node could not be elected, so a transfer would only prolong the outage.
+func TestLeaderWithStalledDiskStaysIfOthersHaveNoMajority(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	for name, disable := range map[string]func(c *Cluster, id string){
+		"follower is down":           (*Cluster).Kill,
+		"follower's disk is stalled": func(c *Cluster, id string) { c.machine(id).disk.Stall() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			Run(t, Options{}, func(t *testing.T, c *Cluster) {
+				leader := c.Leader()
+				follower := c.others(leader.ID())[0]
+				cl := c.Client()
+				acquired(t, cl, "warm")
+				term := nodeStatus(leader).Term
+				disable(c, follower)
+				c.machine(leader.ID()).disk.Stall()
+				time.AfterFunc(7*time.Second, func() {
+					c.machine(leader.ID()).disk.Unstall()
+					c.machine(follower).disk.Unstall()
+				})
+				acquired(t, cl, "after")
+				if now := nodeStatus(c.Leader()).Term; now != term {
+					t.Errorf("got term %d, want %d", now, term)
+				}
+			})
+		})
+	}
+}
