@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/semanode/sema"
@@ -121,6 +122,28 @@ func TestNameQuotaCountsWaitingMultiLocks(t *testing.T) {
 		leaving.cancel()
 		testutil.Receive(t, "the wait to end", leaving.done)
 		mustHold(t, c.WithTerms(also("f")), "e", time.Hour)
+	})
+}
+
+// The embedded client has no identity, and its wait is not committed yet when the other request arrives.
+func TestNameQuotaCountsPendingRequestsWithoutAnIdentity(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		h := startWithQuota(t, 3, "cluster: {names: 2}")
+		n := h.leader()
+		mustHold(t, n, "gate", time.Hour)
+		ctx, cancel := context.WithCancel(testContext(t))
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		defer cancel()
+		embedded := localClient(t, n)
+		wg.Go(func() { _, _ = embedded.Lock(ctx, "gate", client.LockOptions{Also: parts("a")}) }) // it waits until ctx is canceled
+		synctest.Wait()
+
+		_, err := n.Backend().Acquire(ctx, transport.AcquireRequest{Name: "b", Owner: "me", Timeout: time.Hour,
+			Attempt: asAttempt(wire.SwapRequest{}).Attempt, Account: &transport.Account{Identity: "ci", AllNames: 2}})
+		if !errors.Is(err, sema.ErrLimit) {
+			t.Errorf("acquire of a third name: got %v, want ErrLimit", err)
+		}
 	})
 }
 

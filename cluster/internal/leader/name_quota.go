@@ -37,13 +37,15 @@ func (n *pendingNames) remove(c *fsm.Command) {
 func (l *Leader) applyNameQuota(p *proposal) {
 	c := p.last()
 	pending := &l.pendingNames
-	if c.Account == nil || c.Account.AllNames == 0 || failpoint.On(failpoint.NamesUncounted) {
+	hasQuota := c.Account != nil && c.Account.AllNames != 0
+	countsForOthers := l.env.MayHaveQuotas && c.Account == nil && c.MaxNewLocks() > 0
+	if (!hasQuota && !countsForOthers) || failpoint.On(failpoint.NamesUncounted) {
 		return
 	}
 	pending.mu.Lock()
 	defer pending.mu.Unlock()
 	switch {
-	case l.namesFit(c):
+	case !hasQuota || l.namesFit(c):
 		if pending.counts == nil {
 			pending.counts = map[string]int{}
 		}
