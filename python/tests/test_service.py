@@ -7,7 +7,6 @@ import copy
 import enum
 import inspect
 import math
-import random
 import subprocess
 import sys
 from collections.abc import Callable
@@ -234,7 +233,9 @@ async def test_cancelled_acquire_leaves_nothing_behind(cluster: Nodes, name: str
     cancelled = 0
     for i in range(100):
         acquiring = asyncio.create_task(service.acquire_semaphore_async(f"{name}/{i}", "me", LONG))
-        await asyncio.sleep(random.uniform(0, 0.01))
+        # Count iterations of the event loop, because an acquire can take less time than the shortest timer.
+        for _ in range(round(1.07**i)):
+            await asyncio.sleep(0)
         acquiring.cancel()
         try:
             await acquiring
