@@ -5,9 +5,11 @@ from __future__ import annotations
 import ast
 import asyncio
 import contextvars
+import gc
 import inspect
+import socket
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -124,3 +126,39 @@ def test_loop_is_idle_only_while_it_sleeps(loop: Loop) -> None:
     round_trip(loop)
     wait_until(loop.is_idle, "the loop sleeps")
     assert seen == [False]
+
+
+def test_broken_connection_is_no_internal_error(loop: Loop, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Without its finalizer, a stream behaves as if the garbage collector had finalized its future first."""
+
+    async def write_to_closed_peer() -> None:
+        ours, theirs = socket.socketpair()
+        reader, writer = await asyncio.open_connection(sock=ours)
+        theirs.close()
+        writer.write(b"request")
+        with pytest.raises(BrokenPipeError):
+            await reader.read()
+
+    monkeypatch.setattr(asyncio.StreamReaderProtocol, "__del__", lambda _: None)
+    assert reported_errors(loop, write_to_closed_peer) == []
+
+
+def test_other_unretrieved_errors_are_reported(loop: Loop) -> None:
+    async def fail() -> None:
+        raise BrokenPipeError
+
+    async def drop_failures() -> None:
+        loop.create_future().set_exception(ValueError())
+        await asyncio.wait([loop.create_task(fail())])
+
+    assert set(reported_errors(loop, drop_failures)) == {ValueError, BrokenPipeError}
+
+
+def reported_errors(loop: Loop, work: Callable[[], Coroutine[Any, Any, None]]) -> list[type]:
+    """Run `work`, collect its garbage, and return the types of the errors that the loop has reported."""
+    errors = []
+    loop.set_exception_handler(lambda _, context: errors.append(type(context["exception"])))
+    asyncio.run_coroutine_threadsafe(work(), loop).result(PATIENCE)
+    round_trip(loop)
+    gc.collect()
+    return errors

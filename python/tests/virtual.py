@@ -182,7 +182,7 @@ def in_virtual_time(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[
                     runner.run(test(**arguments))
             finally:
                 del _io_thread._loops[process]
-        assert not errors
+        assert not errors, errors
 
     return run
 

@@ -135,6 +135,17 @@ class Loop(asyncio.SelectorEventLoop):
     def time(self) -> float:
         return _clock.monotonic()
 
+    def call_exception_handler(self, context: dict[str, Any]) -> None:
+        """Ignore the second report of a broken connection. The first one has failed its request.
+
+        A stream keeps the error in a future for `wait_closed`, and its finalizer marks the error as retrieved. The
+        garbage collector of a free-threaded Python often finalizes the future first, which then reports the error.
+        """
+        is_plain_future = type(context.get("future")) is asyncio.Future
+        repeats_connection_error = is_plain_future and isinstance(context.get("exception"), OSError)
+        if not repeats_connection_error:
+            super().call_exception_handler(context)
+
     def default_exception_handler(self, context: dict[str, Any]) -> None:
         error = context.get("exception")
         only_closes_connection = "transport" in context
