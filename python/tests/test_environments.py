@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+import sysconfig
 
 import pytest
 from nodes import Nodes
@@ -152,3 +153,28 @@ def test_generator_that_holds_a_lock_does_not_block_the_exit() -> None:
         next(unfinished)
         """
     assert output_of(script + "import atexit; atexit.register(print, 'exits')") == "exits"
+
+
+def test_threads_end_safely_if_greenlet_is_imported() -> None:
+    """The optional cleanup of greenlet can crash a free-threaded Python. On others, the client leaves it enabled."""
+    require(modules=["greenlet"])
+    script = """
+        from threading import Thread
+        def hold():
+            with client.lock(str(time.monotonic_ns())):
+                time.sleep(0.001)
+        def start_threads():
+            for _ in range(200):
+                thread = Thread(target=hold)
+                thread.start()
+                thread.join()
+        others = [Thread(target=start_threads) for _ in range(3)]
+        for other in others:
+            other.start()
+        start_threads()
+        for other in others:
+            other.join()
+        print("disabled" if greenlet.get_clocks_used_doing_optional_cleanup() is None else "enabled")
+        """
+    expected = "disabled" if sysconfig.get_config_var("Py_GIL_DISABLED") else "enabled"
+    assert output_of(script, prelude="import greenlet") == expected

@@ -18,6 +18,7 @@ from semanode._blocks._statement import Statement
 from semanode._leases._lease import Lease
 from semanode._model import Part, Terms
 from semanode._runtime import _log, _native
+from semanode._runtime._loop import FREE_THREADED
 
 THREADS_INHERIT_CONTEXT = bool(getattr(sys.flags, "thread_inherit_context", False))
 """A new thread starts with a copy of its creator's context, which is the default on free-threaded builds."""
@@ -63,6 +64,10 @@ def _current_greenlet() -> object:
     module = sys.modules.get("greenlet")
     if module is None or not hasattr(module, "getcurrent"):  # another thread may be importing it
         return None
+    if FREE_THREADED and hasattr(module, "enable_optional_cleanup"):
+        # After a thread that has called getcurrent ends, greenlet searches the heap for a leak of its main greenlet.
+        # Without the GIL, that search can crash the process (greenlet 3.5.6).
+        module.enable_optional_cleanup(False)
     greenlet = module.getcurrent()
     return None if greenlet.parent is None else greenlet
 
