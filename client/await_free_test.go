@@ -10,6 +10,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -101,7 +102,7 @@ var awaitFreeCases = []struct {
 		time.AfterFunc(10*time.Second, func() { _ = live.Release(t.Context(), "a") })
 	}},
 	{"more holders than a page", 6 * time.Second, 6 * time.Second, func(t *testing.T, c *client.Client) {
-		for range testutil.Scale(client.LegacyPageSize, transport.MaxPageSize) + 1 {
+		for range testutil.Scale(client.LegacyPageSize, sema.MaxPageSize) + 1 {
 			holdWith(t, c, time.Second, sema.Terms{Shared: true})
 		}
 		holdWith(t, c, 6*time.Second, sema.Terms{Shared: true})
@@ -131,7 +132,7 @@ func TestAwaitFreeAgreesWithAcquire(t *testing.T) {
 				}
 				for _, req := range node.Requests()[requests:] {
 					switch req.(type) {
-					case transport.AcquireRequest, transport.ForceReleaseRequest:
+					case wire.AcquireRequest, wire.ForceReleaseRequest:
 						t.Errorf("sent %+v, which can reclaim the lock", req)
 					}
 				}
@@ -143,13 +144,13 @@ func TestAwaitFreeAgreesWithAcquire(t *testing.T) {
 // queuedBehindExpired is a node that reports an expired lock with one waiter, as a leader does just
 // before it grants the lock to that waiter.
 type queuedBehindExpired struct {
-	transport.Backend
+	wire.Backend
 	expiresIn *time.Duration
 }
 
-func (n queuedBehindExpired) Get(_ context.Context, req transport.GetRequest) (transport.GetResult, error) {
+func (n queuedBehindExpired) Get(_ context.Context, req sema.GetRequest) (sema.GetResult, error) {
 	info := sema.Info{Name: req.Name, Token: 1, Timeout: time.Second, Waiting: 1, Expired: n.expiresIn != nil}
-	return transport.GetResult{Info: info, Holders: []sema.Info{info}, ExpiresIn: n.expiresIn}, nil
+	return sema.GetResult{Info: info, Holders: []sema.Info{info}, ExpiresIn: n.expiresIn}, nil
 }
 
 func TestAwaitFreeYieldsToWaiters(t *testing.T) {

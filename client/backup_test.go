@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -25,7 +24,7 @@ type backupSender struct {
 }
 
 // Save implements the backup call of an in-process node.
-func (s backupSender) Save(ctx context.Context, _ transport.SaveRequest, to io.Writer) error {
+func (s backupSender) Save(ctx context.Context, _ sema.SaveRequest, to io.Writer) error {
 	for i := range s.chunks {
 		pause := s.each
 		if s.hangs > 0 && i == s.hangs {
@@ -68,7 +67,7 @@ func TestBackupIdleTimeoutExcludesWriter(t *testing.T) {
 		} {
 			began := time.Now()
 			w := &countingWriter{to: tc.to}
-			err := saveFrom(t.Context(), &node{client: tc.node}, transport.SaveRequest{}, w, t.Context())
+			err := saveFrom(t.Context(), &node{client: tc.node}, sema.SaveRequest{}, w, t.Context())
 			switch {
 			case tc.failsAfter == 0 && (err != nil || w.n != 30):
 				t.Errorf("%s: %d bytes, %v", tc.name, w.n, err)
@@ -84,13 +83,13 @@ func TestInterruptedBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewLocal(backupSender{chunks: 3, each: time.Second, hangs: 2}, nil)
 		defer c.Close()
-		if err := c.Save(t.Context(), transport.SaveRequest{}, io.Discard); !errors.Is(err, sema.ErrNoLeader) || !errors.Is(err, errSaveStalled) {
+		if err := c.Save(t.Context(), sema.SaveRequest{}, io.Discard); !errors.Is(err, sema.ErrNoLeader) || !errors.Is(err, errSaveStalled) {
 			t.Errorf("stalled node: got %v", err)
 		}
 		ctx, cancel := context.WithCancelCause(t.Context())
 		why := errors.New("no longer wanted")
 		time.AfterFunc(5*time.Second, func() { cancel(why) })
-		if err := c.Save(ctx, transport.SaveRequest{}, io.Discard); !errors.Is(err, sema.ErrNoLeader) || !errors.Is(err, context.Canceled) || !errors.Is(err, why) {
+		if err := c.Save(ctx, sema.SaveRequest{}, io.Discard); !errors.Is(err, sema.ErrNoLeader) || !errors.Is(err, context.Canceled) || !errors.Is(err, why) {
 			t.Errorf("canceled context: got %v", err)
 		}
 	})

@@ -17,7 +17,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 func TestClientImplementsService(t *testing.T) {
@@ -93,7 +93,7 @@ func TestOperationsByToken(t *testing.T) {
 		_, touch := admin.TouchToken(ctx, "a", 0)
 		_, release := admin.ReleaseToken(ctx, "", 0)
 		_, force := admin.ForceRelease(ctx, "\n", 0)
-		_, list := admin.List(ctx, transport.ListRequest{Limit: -1})
+		_, list := admin.List(ctx, sema.ListRequest{Limit: -1})
 		for _, err := range []error{touch, release, force, list} {
 			if !errors.Is(err, sema.ErrInvalid) {
 				t.Errorf("got %v, want ErrInvalid", err)
@@ -115,7 +115,7 @@ func TestListMarksOwnLocks(t *testing.T) {
 		}
 		mustAcquire(t, other, "else")
 		var got []string
-		req := transport.ListRequest{Prefix: "job/", Limit: 2}
+		req := sema.ListRequest{Prefix: "job/", Limit: 2}
 		for {
 			page, err := c.List(withTimeout(t, testutil.Timeout), req)
 			if err != nil {
@@ -139,7 +139,7 @@ func TestStatusNeedsNoLeader(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
 		node := serve(t, nil)
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
-			if _, ok := req.(transport.StatusRequest); ok {
+			if _, ok := req.(wire.StatusRequest); ok {
 				return apply()
 			}
 			return &sema.NotLeaderError{}

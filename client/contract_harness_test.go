@@ -21,6 +21,7 @@ import (
 	"github.com/semanode/sema/internal/host/gate"
 	"github.com/semanode/sema/internal/host/memnet"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -126,11 +127,11 @@ func (c *leaseCase) hold() (held context.Context, end func()) {
 
 // occupy makes another client hold "job" until release is called.
 func (c *leaseCase) occupy() (release func()) {
-	info, err := c.state.Acquire(c.Context(), transport.AcquireRequest{Name: "job", Owner: "other", Timeout: time.Hour})
+	info, err := c.state.Acquire(c.Context(), wire.AcquireRequest{Name: "job", Owner: "other", Timeout: time.Hour})
 	if err != nil {
 		c.Fatal(err)
 	}
-	return func() { _, _ = c.state.Release(c.Context(), transport.ReleaseRequest{Name: "job", Token: info.Token}) }
+	return func() { _, _ = c.state.Release(c.Context(), wire.ReleaseRequest{Name: "job", Token: info.Token}) }
 }
 
 // keepReading makes other calls on the client, whose failures must not affect its locks.
@@ -192,17 +193,17 @@ func serveLease[T any](n leaseNode, apply func() (T, error)) (result T, err erro
 	return result, err
 }
 
-func (n leaseNode) Touch(ctx context.Context, req transport.TouchRequest) (sema.Info, error) {
+func (n leaseNode) Touch(ctx context.Context, req wire.TouchRequest) (sema.Info, error) {
 	return serveLease(n, func() (sema.Info, error) { return n.Node.Touch(ctx, req) })
 }
 
-func (n leaseNode) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([]transport.TouchOutcome, error) {
-	if !slices.ContainsFunc(req.Holds, func(h transport.HoldID) bool { return h.Name == "job" }) {
+func (n leaseNode) TouchAll(ctx context.Context, req wire.TouchAllRequest) ([]wire.TouchOutcome, error) {
+	if !slices.ContainsFunc(req.Holds, func(h wire.HoldID) bool { return h.Name == "job" }) {
 		return n.Node.TouchAll(ctx, req)
 	}
-	return serveLease(n, func() ([]transport.TouchOutcome, error) { return n.Node.TouchAll(ctx, req) })
+	return serveLease(n, func() ([]wire.TouchOutcome, error) { return n.Node.TouchAll(ctx, req) })
 }
 
-func (n leaseNode) Wait(ctx context.Context, req transport.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
+func (n leaseNode) Wait(ctx context.Context, req wire.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
 	return serveLease(n, func() (sema.Info, error) { return n.Node.Wait(ctx, req, onPosition) })
 }

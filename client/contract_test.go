@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // These tests check the exact bounds of the lease contract in docs/internals/client-policy.md.
@@ -257,7 +257,7 @@ func TestNothingIsRenewedAfterTheBlock(t *testing.T) {
 		_, end := c.hold()
 		granted := *c.confirmed.Load()
 		c.state.Intercept(func(_ context.Context, req any, apply func() error) error {
-			if _, release := req.(transport.ReleaseRequest); release || time.Since(granted) <= c.ttl*2/5 {
+			if _, release := req.(wire.ReleaseRequest); release || time.Since(granted) <= c.ttl*2/5 {
 				return &sema.NotLeaderError{}
 			}
 			return apply()
@@ -274,9 +274,9 @@ func TestNothingIsRenewedAfterAFailedConfirmation(t *testing.T) {
 	forEachLeaseCase(t, 6, func(c *leaseCase) {
 		time.AfterFunc(2*c.ttl, c.occupy())
 		c.state.Intercept(func(_ context.Context, req any, apply func() error) error {
-			release, isRelease := req.(transport.ReleaseRequest)
+			release, isRelease := req.(wire.ReleaseRequest)
 			releaseByAttempt := isRelease && release.Token == 0
-			if _, touch := req.(transport.TouchRequest); touch || releaseByAttempt {
+			if _, touch := req.(wire.TouchRequest); touch || releaseByAttempt {
 				return sema.ErrDenied
 			}
 			return apply()

@@ -14,6 +14,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -205,7 +206,7 @@ func TestIsLeaderIgnoresTermThatBeginsDuringCall(t *testing.T) {
 		b := campaign(t, c, "b")
 		defer closeElection(t, b)
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
-			if _, ok := req.(transport.GetRequest); ok {
+			if _, ok := req.(sema.GetRequest); ok {
 				node.Intercept(nil)
 				closeElection(t, a)
 				awaitTerm(t, b)
@@ -224,7 +225,7 @@ func TestElectionRetriesAuthenticationThatOnceSucceeded(t *testing.T) {
 		var failing atomic.Bool
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
 			switch req.(type) {
-			case fakenode.Wait, transport.TouchRequest:
+			case fakenode.Wait, wire.TouchRequest:
 				if failing.Load() {
 					return sema.ErrUnauthenticated
 				}

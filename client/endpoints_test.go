@@ -22,6 +22,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/network/pki"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
@@ -95,7 +96,7 @@ func TestVariablesSelectTrustedCAs(t *testing.T) {
 		pkitest.Write(t, "both.pem", append(pair.Cert, pair.Key...))
 		serveWithTLS(t, "public:443", proxyTLS(systemCA(t), "public"))
 		serveWithTLS(t, "private:443", proxyTLS(private, "private"))
-		serveWithTLS(t, "node:443", proxyTLS(systemCA(t), transport.NodeName))
+		serveWithTLS(t, "node:443", proxyTLS(systemCA(t), identity.NodeName))
 		mutual := proxyTLS(systemCA(t), "mutual")
 		mutual.ClientAuth = tls.RequireAndVerifyClientCert
 		mutual.ClientCAs = private.Pool()
@@ -111,7 +112,7 @@ func TestVariablesSelectTrustedCAs(t *testing.T) {
 			{variables{"ENDPOINTS": "https://private", "TLS_CA": "ca.pem"}, ""},
 			{variables{"ENDPOINTS": "https://absent,http://private:443", "TLS_CA": "ca.pem"}, ""},
 			{variables{"ENDPOINTS": "https://node"}, "valid for node.sema, not node"},
-			{variables{"ENDPOINTS": "https://node", "TLS_SERVER_NAME": transport.NodeName}, ""},
+			{variables{"ENDPOINTS": "https://node", "TLS_SERVER_NAME": identity.NodeName}, ""},
 			{variables{"ENDPOINTS": "https://mutual"}, "set --tls-cert"},
 			{variables{"ENDPOINTS": "https://mutual", "TLS_CERT": "both.pem", "TLS_KEY": "both.pem"}, ""},
 		} {
@@ -188,7 +189,7 @@ func TestClientStaysWithProxyIfLeaderHandshakeFails(t *testing.T) {
 	for name, leaderTLS := range map[string]func(*testing.T) *tls.Config{
 		"plaintext":    func(*testing.T) *tls.Config { return nil },
 		"private CA":   func(t *testing.T) *tls.Config { return proxyTLS(pkitest.New(t), "leader") },
-		"another name": func(t *testing.T) *tls.Config { return proxyTLS(systemCA(t), transport.NodeName) },
+		"another name": func(t *testing.T) *tls.Config { return proxyTLS(systemCA(t), identity.NodeName) },
 	} {
 		t.Run(name, virtual(func(t *testing.T) {
 			// The advertised address has a state of its own, so a call that went there would be missing from forwarded.

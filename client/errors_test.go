@@ -21,7 +21,7 @@ import (
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -49,12 +49,12 @@ func allCalls(c *client.Client) map[string]func(ctx context.Context) error {
 		"get":              func(ctx context.Context) error { _, err := c.Get(ctx, "held"); return err },
 		"get stale":        func(ctx context.Context) error { _, err := c.GetStale(ctx, "held"); return err },
 		"line": func(ctx context.Context) error {
-			_, err := c.Line(ctx, transport.GetRequest{Name: "held", Line: 10})
+			_, err := c.Line(ctx, sema.GetRequest{Name: "held", Line: 10})
 			return err
 		},
-		"list":     func(ctx context.Context) error { _, err := c.List(ctx, transport.ListRequest{}); return err },
+		"list":     func(ctx context.Context) error { _, err := c.List(ctx, sema.ListRequest{}); return err },
 		"status":   func(ctx context.Context) error { _, err := c.Status(ctx); return err },
-		"save":     func(ctx context.Context) error { return c.Save(ctx, transport.SaveRequest{}, io.Discard) },
+		"save":     func(ctx context.Context) error { return c.Save(ctx, sema.SaveRequest{}, io.Discard) },
 		"remove":   func(ctx context.Context) error { return c.RemoveNode(ctx, "n1", false) },
 		"transfer": func(ctx context.Context) error { _, err := c.TransferLeadership(ctx, "n1"); return err },
 	}
@@ -77,7 +77,7 @@ type failure struct {
 
 // isUndo reports whether req undoes an acquire with an unknown outcome.
 func isUndo(req any) bool {
-	r, ok := req.(transport.ReleaseRequest)
+	r, ok := req.(wire.ReleaseRequest)
 	return ok && r.Token == 0 && r.Attempt.Seq != 0
 }
 
@@ -212,7 +212,7 @@ func expectDocumentedError(t *testing.T, f failure, what string, call func(conte
 	case err == nil:
 	case !apierror.Documented(err):
 		t.Errorf("%s: %v is not a documented error", what, err)
-	case errors.Is(err, sema.ErrNoLeader) && f.ctxErr != nil && !f.failsEarly && ctx.Err() != nil && !errors.Is(err, ctx.Err()) && !transport.Refuses(status.Code(err)):
+	case errors.Is(err, sema.ErrNoLeader) && f.ctxErr != nil && !f.failsEarly && ctx.Err() != nil && !errors.Is(err, ctx.Err()) && !wire.Refuses(status.Code(err)):
 		t.Errorf("%s: %v does not match %v", what, err, ctx.Err())
 	case errors.Is(err, sema.ErrNoLeader) && errors.Is(err, context.Canceled) && !errors.Is(err, errCallerGone):
 		t.Errorf("%s: %v does not match the cancellation cause", what, err)

@@ -18,7 +18,9 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -37,12 +39,12 @@ type testNode struct {
 }
 
 // serve starts a node. If peers is not nil, the node forwards calls to the leader.
-func serve(t testing.TB, peers *transport.Peers) *testNode {
+func serve(t testing.TB, peers *rpcclient.Peers) *testNode {
 	t.Helper()
 	return serveAt(t, "127.0.0.1:0", peers)
 }
 
-func serveAt(t testing.TB, addr string, peers *transport.Peers) *testNode {
+func serveAt(t testing.TB, addr string, peers *rpcclient.Peers) *testNode {
 	t.Helper()
 	m := new(testNode)
 	var err error
@@ -76,8 +78,8 @@ func start(addr string, cfg transport.ServerConfig) (at string, kill func(), err
 
 // newPeers returns Peers for nodes that forward calls. In these tests, a node's Raft address is its
 // gRPC address.
-func newPeers(t testing.TB) *transport.Peers {
-	peers := transport.NewPeers(dialNode)
+func newPeers(t testing.TB) *rpcclient.Peers {
+	peers := rpcclient.NewPeers(dialNode)
 	t.Cleanup(func() { _ = peers.Close() })
 	return peers
 }
@@ -182,9 +184,9 @@ func mustAcquire(t *testing.T, svc sema.Service, name string) sema.Info {
 }
 
 // acquires returns the acquire requests that m has received.
-func (m *testNode) acquires() (all []transport.AcquireRequest) {
+func (m *testNode) acquires() (all []wire.AcquireRequest) {
 	for _, req := range m.Requests() {
-		if req, ok := req.(transport.AcquireRequest); ok {
+		if req, ok := req.(wire.AcquireRequest); ok {
 			all = append(all, req)
 		}
 	}

@@ -11,12 +11,13 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
 // cannedHistorian returns fixed results that use every field, and passes on the requests that it receives.
 type cannedHistorian struct {
-	transport.Backend
+	wire.Backend
 	requests chan any
 }
 
@@ -38,17 +39,17 @@ var (
 		Waiters: []sema.DeadlockWaiter{{Owner: "me", Holds: []string{"a"}, WaitingFor: "b"}}}}
 )
 
-func (h cannedHistorian) History(_ context.Context, req transport.HistoryRequest) (sema.History, error) {
+func (h cannedHistorian) History(_ context.Context, req wire.HistoryRequest) (sema.History, error) {
 	h.requests <- req
 	return cannedHistory, nil
 }
 
-func (h cannedHistorian) Rank(_ context.Context, req transport.RankRequest) (sema.Ranking, error) {
+func (h cannedHistorian) Rank(_ context.Context, req wire.RankRequest) (sema.Ranking, error) {
 	h.requests <- req
 	return cannedRanking, nil
 }
 
-func (h cannedHistorian) Deadlocks(_ context.Context, req transport.DeadlocksRequest) ([]sema.Deadlock, error) {
+func (h cannedHistorian) Deadlocks(_ context.Context, req wire.DeadlocksRequest) ([]sema.Deadlock, error) {
 	h.requests <- req
 	return cannedDeadlocks, nil
 }
@@ -83,12 +84,12 @@ func TestFollowerForwardsHistoryQueries(t *testing.T) {
 			Limit: 5, Stale: true}
 		ranking, err := c.Rank(ctx, q, sema.ByExpired)
 		check(ranking, err, cannedRanking,
-			transport.RankRequest{HistoryRequest: transport.HistoryRequest{HistoryQuery: q}, By: sema.ByExpired})
+			wire.RankRequest{HistoryRequest: wire.HistoryRequest{HistoryQuery: q}, By: sema.ByExpired})
 		q.After = "after"
 		page, err := c.History(ctx, q)
-		check(page, err, cannedHistory, transport.HistoryRequest{HistoryQuery: q})
+		check(page, err, cannedHistory, wire.HistoryRequest{HistoryQuery: q})
 		deadlocks, err := c.Deadlocks(ctx, "a")
-		check(deadlocks, err, cannedDeadlocks, transport.DeadlocksRequest{Prefix: "a"})
+		check(deadlocks, err, cannedDeadlocks, wire.DeadlocksRequest{Prefix: "a"})
 	})(t)
 }
 

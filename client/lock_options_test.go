@@ -16,6 +16,7 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -135,7 +136,7 @@ func TestOldNodesRejectLockOptions(t *testing.T) {
 			if old == "leader" { // plain gRPC clients depend on the follower to translate the error
 				_, err := rawClient(t, endpoint).Acquire(withTimeout(t, testutil.Timeout), &semav1.AcquireRequest{Name: "doc", Owner: "me",
 					Terms: &semav1.Terms{Timeout: durationpb.New(timeout), Shared: true}})
-				if err = transport.ErrorFromStatus(err); !errors.Is(err, sema.ErrUpgrading) {
+				if err = wire.ErrorFromStatus(err); !errors.Is(err, sema.ErrUpgrading) {
 					t.Errorf("plain gRPC call: got %v, want ErrUpgrading", err)
 				}
 			}
@@ -161,7 +162,7 @@ func withOlderHolder(own sema.Info) []sema.Info {
 	return []sema.Info{other, own}
 }
 
-func (n sharedNode) Get(ctx context.Context, req transport.GetRequest) (transport.GetResult, error) {
+func (n sharedNode) Get(ctx context.Context, req sema.GetRequest) (sema.GetResult, error) {
 	got, err := n.Node.Get(ctx, req)
 	if err != nil {
 		return got, err
@@ -173,7 +174,7 @@ func (n sharedNode) Get(ctx context.Context, req transport.GetRequest) (transpor
 	return got, nil
 }
 
-func (n sharedNode) List(ctx context.Context, req transport.ListRequest) (transport.ListResult, error) {
+func (n sharedNode) List(ctx context.Context, req sema.ListRequest) (sema.ListResult, error) {
 	page, err := n.Node.List(ctx, req)
 	page.Holders = map[string][]sema.Info{}
 	for i, info := range page.Infos {
@@ -202,12 +203,12 @@ func TestReadsSelectOwnLockAmongHolders(t *testing.T) {
 				t.Errorf("%s: the holders are %+v", what, holders)
 			}
 		}
-		got, err := c.Line(t.Context(), transport.GetRequest{Name: "exports", Holders: 10})
+		got, err := c.Line(t.Context(), sema.GetRequest{Name: "exports", Holders: 10})
 		if err != nil {
 			t.Fatal(err)
 		}
 		check("Line", got.Info, got.Holders)
-		page, err := c.List(t.Context(), transport.ListRequest{Prefix: "exports", Holders: 10})
+		page, err := c.List(t.Context(), sema.ListRequest{Prefix: "exports", Holders: 10})
 		if err != nil || len(page.Infos) != 1 {
 			t.Fatalf("%+v, %v", page, err)
 		}
@@ -225,7 +226,7 @@ func TestLockGrantedDuringCloseIsUndone(t *testing.T) {
 			t.Errorf("Lock = %v with holder %+v, want ErrClosed and a free semaphore", err, node.Holder("report"))
 		}
 		requests := node.Requests()
-		if last, ok := requests[len(requests)-1].(transport.ReleaseRequest); !ok || last.Token != 0 || last.Attempt.Seq == 0 {
+		if last, ok := requests[len(requests)-1].(wire.ReleaseRequest); !ok || last.Token != 0 || last.Attempt.Seq == 0 {
 			t.Errorf("last request = %+v, want a release by attempt", requests[len(requests)-1])
 		}
 	})

@@ -13,8 +13,10 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/dispatch"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -57,7 +59,7 @@ type renewalLog struct {
 func logRenewals(node *fakenode.Node) *renewalLog {
 	ts := &renewalLog{last: map[uint64]time.Time{}, gaps: map[uint64]time.Duration{}}
 	node.Intercept(func(_ context.Context, req any, apply func() error) error {
-		if all, ok := req.(transport.TouchAllRequest); ok {
+		if all, ok := req.(wire.TouchAllRequest); ok {
 			ts.mu.Lock()
 			defer ts.mu.Unlock()
 			ts.sizes = append(ts.sizes, len(all.Holds))
@@ -193,7 +195,7 @@ func TestLeaseCountsFromSendingTheRenewal(t *testing.T) {
 		l := lock(t, c, "a", client.LockOptions{Timeout: timeout})
 		var renewed time.Time
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
-			if _, ok := req.(transport.TouchAllRequest); !ok {
+			if _, ok := req.(wire.TouchAllRequest); !ok {
 				return apply()
 			}
 			if !renewed.IsZero() {
@@ -219,7 +221,7 @@ func TestLateResponseDoesNotReviveLock(t *testing.T) {
 		l := lock(t, c, "a", client.LockOptions{Timeout: 3 * time.Second})
 		respond := make(chan struct{})
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
-			if _, ok := req.(transport.TouchAllRequest); ok {
+			if _, ok := req.(wire.TouchAllRequest); ok {
 				err := apply() // the renewal arrives in time
 				<-respond      // but its response is too late
 				return err
@@ -402,7 +404,7 @@ func TestHangingRenewalDoesNotStarveShortTTL(t *testing.T) {
 		hung := make(chan struct{}, 1)
 		long := lock(t, c, "long", client.LockOptions{Timeout: 3 * time.Minute})
 		node.Intercept(func(ctx context.Context, req any, apply func() error) error {
-			if all, ok := req.(transport.TouchAllRequest); ok && len(all.Holds) == 1 && all.Holds[0].Name == "long" {
+			if all, ok := req.(wire.TouchAllRequest); ok && len(all.Holds) == 1 && all.Holds[0].Name == "long" {
 				select {
 				case hung <- struct{}{}:
 				default:
@@ -485,7 +487,7 @@ func TestSlowRenewalLeavesTimeForTheNext(t *testing.T) {
 		var touches atomic.Int64
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
 			time.Sleep(100 * time.Millisecond)
-			if _, ok := req.(transport.TouchAllRequest); ok {
+			if _, ok := req.(wire.TouchAllRequest); ok {
 				if touches.Add(1) == 1 {
 					time.Sleep(500 * time.Millisecond)
 				}
@@ -568,7 +570,7 @@ func TestQueuePositionCountsAsResponse(t *testing.T) {
 			node := serve(t, nil)
 			mustAcquire(t, dial(t, node.addr), "a")
 			node.Intercept(func(_ context.Context, req any, apply func() error) error {
-				if _, release := req.(transport.ReleaseRequest); release {
+				if _, release := req.(wire.ReleaseRequest); release {
 					return &sema.NotLeaderError{}
 				}
 				return apply()
@@ -684,7 +686,7 @@ func TestRenewalRequestsRespectMessageSize(t *testing.T) {
 		ts.mu.Unlock()
 		total := 0
 		for _, size := range sizes {
-			if total += size; size*(sema.MaxNameBytes+24) > transport.MaxMessageBytes {
+			if total += size; size*(sema.MaxNameBytes+24) > wire.MaxMessageBytes {
 				t.Errorf("got a renewal request of unexpected size %d", size)
 			}
 		}
@@ -701,7 +703,7 @@ func TestRenewalRequestsRespectMessageSize(t *testing.T) {
 func TestLockFailsImmediatelyAtWaiterCapacity(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
 		node := new(testNode)
-		addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "n1", Backend: node, Waits: transport.NewWaits("n1", 1)})
+		addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "n1", Backend: node, Waits: dispatch.NewWaits("n1", 1)})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,36 +11,36 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // RemoveNode looks up the member name once, and sends that name in every retry.
 func TestRemoveNodeRetriesWithSameMember(t *testing.T) {
 	lost := &sema.OutcomeUnknownError{Cause: errors.New("the response was lost")}
 	notFound := sema.ErrNotFound
-	first := transport.RemoveRequest{ID: "n1", Member: "n1@1"}
+	first := wire.RemoveRequest{ID: "n1", Member: "n1@1"}
 	for _, tc := range []struct {
 		what    string
 		names   []string // the result of each lookup; "" if the node does not support lookups
 		results []error  // the result of each removal
 		want    error
-		sent    []transport.RemoveRequest
+		sent    []wire.RemoveRequest
 	}{
-		{"first try succeeds", []string{"n1@1"}, []error{nil}, nil, []transport.RemoveRequest{first}},
-		{"response lost", []string{"n1@1", "n1@2"}, []error{lost, lost, nil}, nil, []transport.RemoveRequest{first, first, first}},
-		{"response lost, then node rejoins", []string{"n1@1", "n1@2"}, []error{lost, notFound}, nil, []transport.RemoveRequest{first, first}},
-		{"removed by another client", []string{"n1@1", "n1@1"}, []error{notFound}, sema.ErrNotFound, []transport.RemoveRequest{first}},
-		{"rejoined with a new disk", []string{"n1@1", "n1@2"}, []error{notFound}, sema.ErrMembership, []transport.RemoveRequest{first}},
-		{"older version", []string{""}, []error{nil}, nil, []transport.RemoveRequest{{ID: "n1"}}},
-		{"older version, not a member", []string{""}, []error{notFound}, sema.ErrNotFound, []transport.RemoveRequest{{ID: "n1"}}},
+		{"first try succeeds", []string{"n1@1"}, []error{nil}, nil, []wire.RemoveRequest{first}},
+		{"response lost", []string{"n1@1", "n1@2"}, []error{lost, lost, nil}, nil, []wire.RemoveRequest{first, first, first}},
+		{"response lost, then node rejoins", []string{"n1@1", "n1@2"}, []error{lost, notFound}, nil, []wire.RemoveRequest{first, first}},
+		{"removed by another client", []string{"n1@1", "n1@1"}, []error{notFound}, sema.ErrNotFound, []wire.RemoveRequest{first}},
+		{"rejoined with a new disk", []string{"n1@1", "n1@2"}, []error{notFound}, sema.ErrMembership, []wire.RemoveRequest{first}},
+		{"older version", []string{""}, []error{nil}, nil, []wire.RemoveRequest{{ID: "n1"}}},
+		{"older version, not a member", []string{""}, []error{notFound}, sema.ErrNotFound, []wire.RemoveRequest{{ID: "n1"}}},
 	} {
 		t.Run(tc.what, virtual(func(t *testing.T) {
 			node := serve(t, nil)
 			node.names = tc.names
 			results := slices.Clone(tc.results)
-			var sent []transport.RemoveRequest
+			var sent []wire.RemoveRequest
 			node.Intercept(func(_ context.Context, req any, apply func() error) error {
-				removal, ok := req.(transport.RemoveRequest)
+				removal, ok := req.(wire.RemoveRequest)
 				if !ok {
 					return apply()
 				}
@@ -59,7 +59,7 @@ func TestRemoveNodeRetriesWithSameMember(t *testing.T) {
 	}
 }
 
-// Member implements [transport.Membership].
+// Member implements [wire.Membership].
 func (m *testNode) Member(ctx context.Context, id string) (name string, err error) {
 	if len(m.names) == 0 {
 		return m.Node.Member(ctx, id)

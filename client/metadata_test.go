@@ -57,7 +57,7 @@ var replacingInterceptors = map[string][]grpc.DialOption{
 // unreadableNode treats every client as one without the read permission.
 type unreadableNode struct{ *clusterNode }
 
-func (unreadableNode) Status(context.Context, transport.StatusRequest) (sema.ClusterStatus, error) {
+func (unreadableNode) Status(context.Context, wire.StatusRequest) (sema.ClusterStatus, error) {
 	return sema.ClusterStatus{}, sema.ErrDenied
 }
 

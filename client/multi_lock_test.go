@@ -11,7 +11,6 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/transport"
 )
 
 // also returns the options for a multi-lock with further exclusive names.
@@ -114,7 +113,7 @@ func TestListWithin(t *testing.T) {
 		for _, name := range []string{"a/1", "b/1", "c/1"} {
 			mustAcquire(t, c, name)
 		}
-		page, err := c.List(t.Context(), transport.ListRequest{Within: []string{"a/", "c/"}})
+		page, err := c.List(t.Context(), sema.ListRequest{Within: []string{"a/", "c/"}})
 		if err != nil || len(page.Infos) != 2 || page.Infos[0].Name != "a/1" || page.Infos[1].Name != "c/1" {
 			t.Errorf("List = %+v, %v", page.Infos, err)
 		}

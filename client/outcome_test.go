@@ -19,7 +19,7 @@ import (
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 func TestFailoverRetriesSameAttempt(t *testing.T) {
@@ -33,7 +33,7 @@ func TestFailoverRetriesSameAttempt(t *testing.T) {
 			_, err := c.Acquire(t.Context(), "a", "me", timeout)
 			acquired <- err
 		}()
-		before := (<-received).(transport.AcquireRequest)
+		before := (<-received).(wire.AcquireRequest)
 		first.kill()
 		if err := <-acquired; err != nil {
 			t.Fatal(err)
@@ -59,7 +59,7 @@ func TestUnreachableClusterReturnsNoLeaderError(t *testing.T) {
 			"release": func(ctx context.Context) error { return c.Release(ctx, "a") },
 			"force":   func(ctx context.Context) error { _, err := c.ForceRelease(ctx, "a", 1); return err },
 			"get":     func(ctx context.Context) error { _, err := c.Get(ctx, "a"); return err },
-			"list":    func(ctx context.Context) error { _, err := c.List(ctx, transport.ListRequest{}); return err },
+			"list":    func(ctx context.Context) error { _, err := c.List(ctx, sema.ListRequest{}); return err },
 			"status":  func(ctx context.Context) error { _, err := c.Status(ctx); return err },
 		}
 		ctx := withTimeout(t, time.Second)

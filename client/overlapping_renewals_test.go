@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // The response to the first renewal arrives after the second renewal has started, and no later one reaches the cluster.
@@ -23,7 +23,7 @@ func TestLeaseStartsAtTheRenewalThatSucceeded(t *testing.T) {
 		var renewed atomic.Pointer[time.Time]
 		node.Intercept(func(ctx context.Context, req any, apply func() error) error {
 			now := time.Now()
-			if _, renewal := req.(transport.TouchAllRequest); !renewal || !renewed.CompareAndSwap(nil, &now) {
+			if _, renewal := req.(wire.TouchAllRequest); !renewal || !renewed.CompareAndSwap(nil, &now) {
 				return fakenode.ErrLost
 			}
 			defer time.Sleep(ttl * 45 / 100)

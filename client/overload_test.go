@@ -15,8 +15,10 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -33,7 +35,7 @@ type slowNode struct {
 	accepted   atomic.Int64
 }
 
-func serveSlowly(t *testing.T, peers *transport.Peers) *slowNode {
+func serveSlowly(t *testing.T, peers *rpcclient.Peers) *slowNode {
 	n := &slowNode{cpu: make(chan struct{}, 1), handshakes: make(chan struct{}, 8)}
 	var err error
 	if n.Listener, n.addr, err = listen("127.0.0.1:0"); err != nil {
@@ -372,7 +374,7 @@ func TestRedialsBackOffDuringAnOutageAndFindANodeThatReturns(t *testing.T) {
 func (m *testNode) rejectAcquires() *atomic.Int64 {
 	tries := new(atomic.Int64)
 	m.Intercept(func(_ context.Context, req any, apply func() error) error {
-		if _, ok := req.(transport.AcquireRequest); ok {
+		if _, ok := req.(wire.AcquireRequest); ok {
 			tries.Add(1)
 			return sema.ErrOverloaded
 		}
@@ -414,7 +416,7 @@ func TestRenewalsAreExemptFromTheBudget(t *testing.T) {
 		mustAcquire(t, c, "held")
 		var renewals atomic.Int64
 		m.Intercept(func(_ context.Context, req any, apply func() error) error {
-			if _, ok := req.(transport.TouchRequest); ok && renewals.Add(1) > 3 {
+			if _, ok := req.(wire.TouchRequest); ok && renewals.Add(1) > 3 {
 				return apply()
 			}
 			return sema.ErrOverloaded
@@ -474,7 +476,7 @@ func releaseBehindAcquires(t *testing.T) error {
 	mustAcquire(t, c, "held")
 	proceed := make(chan struct{})
 	m.Intercept(func(_ context.Context, req any, apply func() error) error {
-		if _, ok := req.(transport.AcquireRequest); ok {
+		if _, ok := req.(wire.AcquireRequest); ok {
 			<-proceed
 		}
 		return apply()
@@ -505,7 +507,7 @@ func TestSlowConfirmationsShareTheirExtraConnections(t *testing.T) {
 		}
 		time.Sleep(15 * time.Second)
 		m.Intercept(func(ctx context.Context, req any, apply func() error) error {
-			if _, ok := req.(transport.TouchRequest); ok && !wakeup.Sleep(ctx, 5*time.Second) {
+			if _, ok := req.(wire.TouchRequest); ok && !wakeup.Sleep(ctx, 5*time.Second) {
 				return ctx.Err()
 			}
 			return apply()

@@ -10,7 +10,6 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/transport"
 )
 
 func TestReadsReportALockAsTheClientsOwn(t *testing.T) {
@@ -27,7 +26,7 @@ func TestReadsReportALockAsTheClientsOwn(t *testing.T) {
 		want(c.Get, "a", sema.Acquired, first.Token())
 		want(c.GetStale, "b", sema.Acquired, first.Token())
 		want(c.Fork().Get, "b", sema.OwnedBySomeoneElse, first.Token())
-		page, err := c.List(t.Context(), transport.ListRequest{Prefix: "b"})
+		page, err := c.List(t.Context(), sema.ListRequest{Prefix: "b"})
 		if err != nil || len(page.Infos) != 1 || page.Infos[0].Status != sema.Acquired {
 			t.Errorf("List = %v, %v; want the client's own lock", page.Infos, err)
 		}

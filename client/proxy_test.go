@@ -22,7 +22,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // proxy is a gRPC proxy in front of a node. It can reject calls, and modify or replace their responses.
@@ -203,7 +203,7 @@ func TestLockIsRecoveredAfterProxyErrors(t *testing.T) {
 func TestCallsGiveUpIfProxyRejectsEverything(t *testing.T) {
 	testutil.Slow(t)
 	for code := codes.OK; code <= codes.Unauthenticated; code++ {
-		if transport.Refuses(code) {
+		if wire.Refuses(code) {
 			t.Run(code.String(), func(t *testing.T) {
 				withStreamAndUnary(t, func(t *testing.T, unary bool, node *testNode, p *proxy, c *client.Client) {
 					testRejectEverything(t, code, unary, node, p, c)

@@ -14,6 +14,7 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -36,7 +37,7 @@ func (n *guardedNode) check(name string) error {
 	return nil
 }
 
-func (n *guardedNode) Touch(ctx context.Context, req transport.TouchRequest) (sema.Info, error) {
+func (n *guardedNode) Touch(ctx context.Context, req wire.TouchRequest) (sema.Info, error) {
 	n.calls.Add(1)
 	if err := n.check(req.Name); err != nil {
 		return sema.Info{}, err
@@ -44,7 +45,7 @@ func (n *guardedNode) Touch(ctx context.Context, req transport.TouchRequest) (se
 	return n.Node.Touch(ctx, req)
 }
 
-func (n *guardedNode) Release(ctx context.Context, req transport.ReleaseRequest) (bool, error) {
+func (n *guardedNode) Release(ctx context.Context, req wire.ReleaseRequest) (bool, error) {
 	n.calls.Add(1)
 	if err := n.check(req.Name); err != nil {
 		return false, err
@@ -53,22 +54,22 @@ func (n *guardedNode) Release(ctx context.Context, req transport.ReleaseRequest)
 }
 
 // TouchAll is like a node's: it rejects an unknown token as a whole, and denies each lock separately.
-func (n *guardedNode) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([]transport.TouchOutcome, error) {
+func (n *guardedNode) TouchAll(ctx context.Context, req wire.TouchAllRequest) ([]wire.TouchOutcome, error) {
 	n.calls.Add(1)
 	time.Sleep(time.Duration(n.delay.Load()))
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	var outcomes []transport.TouchOutcome
+	var outcomes []wire.TouchOutcome
 	for _, hold := range req.Holds {
 		err := n.check(hold.Name)
 		if err != nil && !errors.Is(err, sema.ErrDenied) {
 			return nil, err
 		}
 		if err == nil {
-			_, err = n.Node.Touch(ctx, transport.TouchRequest{Name: hold.Name, Token: hold.Token})
+			_, err = n.Node.Touch(ctx, wire.TouchRequest{Name: hold.Name, Token: hold.Token})
 		}
-		outcomes = append(outcomes, transport.TouchOutcome{Err: err})
+		outcomes = append(outcomes, wire.TouchOutcome{Err: err})
 	}
 	return outcomes, nil
 }

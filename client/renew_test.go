@@ -12,6 +12,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -21,18 +22,18 @@ const entryLocks = 512
 // slowLeader grants every acquire at once. It renews like a released node, one log entry after the
 // other, and denies the renewal of names that start with "denied".
 type slowLeader struct {
-	transport.Backend
+	wire.Backend
 	entryTime  atomic.Int64 // a time.Duration
 	maxEntries atomic.Int64 // per request, if not 0; the remaining locks are rejected
 	token      atomic.Uint64
 }
 
-func (s *slowLeader) Acquire(_ context.Context, req transport.AcquireRequest) (sema.Info, error) {
+func (s *slowLeader) Acquire(_ context.Context, req wire.AcquireRequest) (sema.Info, error) {
 	return sema.Info{Status: sema.Acquired, Name: req.Name, Owner: req.Owner, Timeout: req.Timeout, Token: s.token.Add(1)}, nil
 }
 
-func (s *slowLeader) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([]transport.TouchOutcome, error) {
-	outcomes := make([]transport.TouchOutcome, len(req.Holds))
+func (s *slowLeader) TouchAll(ctx context.Context, req wire.TouchAllRequest) ([]wire.TouchOutcome, error) {
+	outcomes := make([]wire.TouchOutcome, len(req.Holds))
 	entries := 0
 	limit := int(s.maxEntries.Load())
 	for i, h := range req.Holds {

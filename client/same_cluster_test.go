@@ -17,7 +17,9 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -45,11 +47,11 @@ func (m *clusterNode) Save(ctx context.Context, _ sema.SaveRequest, _ io.Writer)
 
 // olderNode reports its cluster ID only in a full status.
 type olderNode struct {
-	transport.Backend
+	wire.Backend
 	node *clusterNode
 }
 
-func (o olderNode) Status(context.Context, transport.StatusRequest) (sema.ClusterStatus, error) {
+func (o olderNode) Status(context.Context, wire.StatusRequest) (sema.ClusterStatus, error) {
 	id := o.node.ClusterID()
 	if id == withoutRead {
 		return sema.ClusterStatus{}, sema.ErrDenied
@@ -73,7 +75,7 @@ func forHintScenes(t *testing.T, older bool, test func(*hintScene)) {
 		for _, unary := range []bool{true, false} {
 			t.Run(fmt.Sprintf("older=%v,forwards=%v,unary=%v", older, forwards, unary), virtual(func(t *testing.T) {
 				s := &hintScene{T: t, forwards: forwards, older: older}
-				var peers *transport.Peers
+				var peers *rpcclient.Peers
 				if forwards {
 					peers = newPeers(t)
 				}
@@ -88,7 +90,7 @@ func forHintScenes(t *testing.T, older bool, test func(*hintScene)) {
 	}
 }
 
-func (s *hintScene) serve(cluster, addr string, peers *transport.Peers) *clusterNode {
+func (s *hintScene) serve(cluster, addr string, peers *rpcclient.Peers) *clusterNode {
 	m := new(clusterNode)
 	m.id.Store(cluster)
 	cfg := transport.ServerConfig{NodeID: "test", Backend: m, Peers: peers}
@@ -292,7 +294,7 @@ func TestNoKindOfCallReachesAnotherCluster(t *testing.T) {
 		"backup":  func(ctx context.Context, c *client.Client) { _ = c.Save(ctx, sema.SaveRequest{}, io.Discard) },
 		"renewal": func(context.Context, *client.Client) { time.Sleep(timeout / 2) }, // virtual
 		"status": func(ctx context.Context, c *client.Client) {
-			_, _ = c.Backend().Status(ctx, transport.StatusRequest{NodeOnly: true})
+			_, _ = c.Backend().Status(ctx, wire.StatusRequest{NodeOnly: true})
 			_, _ = c.Status(ctx)
 		},
 		"watch": func(ctx context.Context, c *client.Client) {

@@ -18,17 +18,18 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
 // parseView reads a view in the notation of conformance/status.json.
-func parseView(text string) transport.ClusterStatus {
+func parseView(text string) sema.ClusterStatus {
 	words := strings.Split(text, " ")
-	st := transport.ClusterStatus{ClusterID: words[0]}
+	st := sema.ClusterStatus{ClusterID: words[0]}
 	for _, word := range words[1:] {
 		f := append(strings.Split(strings.Replace(word, "=", "/", 1), "/"), "", "")
 		term, _ := strconv.ParseUint(f[2], 10, 64)
-		n := transport.NodeStatus{ID: f[0], State: f[1], Leader: f[1] == "leader", Term: term, Version: f[3]}
+		n := sema.NodeStatus{ID: f[0], State: f[1], Leader: f[1] == "leader", Term: term, Version: f[3]}
 		if id, _, named := strings.Cut(f[0], "@"); named {
 			n.ID = id
 			n.Member = f[0]
@@ -48,13 +49,13 @@ type viewNode struct {
 	view string
 }
 
-func (n *viewNode) Status(ctx context.Context, _ transport.StatusRequest) (transport.ClusterStatus, error) {
+func (n *viewNode) Status(ctx context.Context, _ wire.StatusRequest) (sema.ClusterStatus, error) {
 	switch n.view {
 	case "hangs":
 		<-ctx.Done()
-		return transport.ClusterStatus{}, ctx.Err()
+		return sema.ClusterStatus{}, ctx.Err()
 	case "denies":
-		return transport.ClusterStatus{}, sema.ErrDenied
+		return sema.ClusterStatus{}, sema.ErrDenied
 	}
 	return parseView(n.view), nil
 }
@@ -162,7 +163,7 @@ type statusNode struct {
 	status sema.ClusterStatus
 }
 
-func (n *statusNode) Status(context.Context, transport.StatusRequest) (transport.ClusterStatus, error) {
+func (n *statusNode) Status(context.Context, wire.StatusRequest) (sema.ClusterStatus, error) {
 	return n.status, nil
 }
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -31,13 +31,13 @@ func heavyInfos(n uint32) (infos []*semav1.Info) {
 }
 
 func (unboundedNode) List(_ context.Context, m *semav1.ListRequest) (*semav1.ListResponse, error) {
-	return &semav1.ListResponse{Infos: heavyInfos(min(30, cmp.Or(m.GetPageSize(), transport.DefaultPageSize))), NextPageToken: "a"}, nil
+	return &semav1.ListResponse{Infos: heavyInfos(min(30, cmp.Or(m.GetPageSize(), sema.DefaultPageSize))), NextPageToken: "a"}, nil
 }
 
 // Get fails as it does on a follower whose leader's response is too large.
 func (unboundedNode) Get(context.Context, *semav1.GetRequest) (*semav1.GetResponse, error) {
 	cause := status.Error(codes.ResourceExhausted, "grpc: received message larger than max (5000000 vs. 4194304)")
-	return nil, transport.ErrorToStatus(&sema.OutcomeUnknownError{Cause: cause})
+	return nil, wire.ErrorToStatus(&sema.OutcomeUnknownError{Cause: cause})
 }
 
 func (unboundedNode) Watch(_ *semav1.WatchRequest, stream grpc.ServerStreamingServer[semav1.WatchResponse]) error {
@@ -53,7 +53,7 @@ func TestOversizedResponsesOfOlderNodes(t *testing.T) {
 		c := dial(t, serveGRPC(t, server))
 		ctx := withTimeout(t, testutil.Timeout)
 
-		if page, err := c.List(ctx, transport.ListRequest{}); err != nil || len(page.Infos) == 0 || page.Next == "" {
+		if page, err := c.List(ctx, sema.ListRequest{}); err != nil || len(page.Infos) == 0 || page.Next == "" {
 			t.Errorf("List returned %d names and %v, want a smaller page", len(page.Infos), err)
 		}
 		check := func(method string, err error) {
@@ -61,7 +61,7 @@ func TestOversizedResponsesOfOlderNodes(t *testing.T) {
 				t.Errorf("%s: got %v, want an error about the message size", method, err)
 			}
 		}
-		_, err := c.Line(ctx, transport.GetRequest{Name: "a", Holders: transport.MaxPageSize})
+		_, err := c.Line(ctx, sema.GetRequest{Name: "a", Holders: sema.MaxPageSize})
 		check("Line", err)
 		for _, err = range c.Watch(ctx, "") {
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 var forAnHour = client.LockOptions{AtLeast: time.Hour}
@@ -76,9 +76,9 @@ func TestLockUndoesGrantThatItDoesNotReturn(t *testing.T) {
 				defer cancel()
 				node.Intercept(func(_ context.Context, req any, apply func() error) error {
 					switch req.(type) {
-					case transport.TouchRequest:
+					case wire.TouchRequest:
 						return &sema.NotLeaderError{}
-					case transport.AcquireRequest:
+					case wire.AcquireRequest:
 						defer afterGrant(c, cancel)
 					}
 					return apply()

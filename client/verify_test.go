@@ -15,6 +15,7 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -28,30 +29,30 @@ type confusedNode struct {
 
 func (n *confusedNode) confused() bool { return n.left.Add(-1) >= 0 }
 
-func (n *confusedNode) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
+func (n *confusedNode) Acquire(ctx context.Context, req wire.AcquireRequest) (sema.Info, error) {
 	if n.confused() {
 		return n.wrong, nil
 	}
 	return n.Node.Acquire(ctx, req)
 }
 
-func (n *confusedNode) Wait(ctx context.Context, req transport.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
+func (n *confusedNode) Wait(ctx context.Context, req wire.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
 	if n.confused() {
 		return n.wrong, nil
 	}
 	return n.Node.Wait(ctx, req, onPosition)
 }
 
-func (n *confusedNode) Touch(ctx context.Context, req transport.TouchRequest) (sema.Info, error) {
+func (n *confusedNode) Touch(ctx context.Context, req wire.TouchRequest) (sema.Info, error) {
 	if n.confused() {
 		return n.wrong, nil
 	}
 	return n.Node.Touch(ctx, req)
 }
 
-func (n *confusedNode) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([]transport.TouchOutcome, error) {
+func (n *confusedNode) TouchAll(ctx context.Context, req wire.TouchAllRequest) ([]wire.TouchOutcome, error) {
 	if n.confused() {
-		return make([]transport.TouchOutcome, len(req.Holds)+1), nil
+		return make([]wire.TouchOutcome, len(req.Holds)+1), nil
 	}
 	return n.Node.TouchAll(ctx, req)
 }

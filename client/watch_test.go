@@ -17,6 +17,7 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -309,7 +310,7 @@ func TestWatchRetriesFullNode(t *testing.T) {
 }
 
 // noWatchBackend hides the Watch method of a backend.
-type noWatchBackend struct{ transport.Backend }
+type noWatchBackend struct{ wire.Backend }
 
 func TestWatchSkipsOldNodes(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/cluster/internal/capacity"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/accessmode"
 )
 
 // A difference in access modes is logged when it changes, and then once a day while it lasts.
@@ -26,15 +26,15 @@ func TestAccessLogRateLimitsWarnings(t *testing.T) {
 		known map[string]string
 		want  string // words of the expected log line; "" if none is expected
 	}{
-		{"no node checks", 0, map[string]string{"n1": transport.AccessOpen, "n2": transport.AccessOpen}, ""},
-		{"older versions report nothing", 0, map[string]string{"n1": file, "n2": "", "n3": transport.AccessNone}, ""},
-		{"one is open", 0, map[string]string{"n1": file, "n2": transport.AccessOpen}, "[WARN]  access control can be bypassed: node=n2 lacks=--access-file others=n1"},
-		{"unchanged", 23 * time.Hour, map[string]string{"n1": file, "n2": transport.AccessOpen}, ""},
-		{"unchanged for a day", time.Hour, map[string]string{"n1": file, "n2": transport.AccessOpen}, "[WARN]  access control can be bypassed: node=n2"},
-		{"a second weaker node", time.Second, map[string]string{"n1": file, "n2": transport.AccessOpen, "n3": transport.AccessCertificate}, "node=\"n2, n3\""},
+		{"no node checks", 0, map[string]string{"n1": accessmode.Open, "n2": accessmode.Open}, ""},
+		{"older versions report nothing", 0, map[string]string{"n1": file, "n2": "", "n3": accessmode.None}, ""},
+		{"one is open", 0, map[string]string{"n1": file, "n2": accessmode.Open}, "[WARN]  access control can be bypassed: node=n2 lacks=--access-file others=n1"},
+		{"unchanged", 23 * time.Hour, map[string]string{"n1": file, "n2": accessmode.Open}, ""},
+		{"unchanged for a day", time.Hour, map[string]string{"n1": file, "n2": accessmode.Open}, "[WARN]  access control can be bypassed: node=n2"},
+		{"a second weaker node", time.Second, map[string]string{"n1": file, "n2": accessmode.Open, "n3": accessmode.Certificate}, "node=\"n2, n3\""},
 		{"all fixed", time.Second, map[string]string{"n1": file, "n2": file, "n3": file}, "[INFO]  access control is no longer bypassed"},
-		{"no file, and no certificate on one", time.Second, map[string]string{"n1": transport.AccessCertificate, "n2": transport.AccessOpen}, "[WARN] node=n2 lacks=--tls-client-ca others=n1"},
-		{"no certificate on any", time.Second, map[string]string{"n1": transport.AccessOpen, "n2": transport.AccessOpen}, "no longer"},
+		{"no file, and no certificate on one", time.Second, map[string]string{"n1": accessmode.Certificate, "n2": accessmode.Open}, "[WARN] node=n2 lacks=--tls-client-ca others=n1"},
+		{"no certificate on any", time.Second, map[string]string{"n1": accessmode.Open, "n2": accessmode.Open}, "no longer"},
 		{"another file on one", time.Hour, map[string]string{"n1": file, "n2": other}, ""},
 		{"rolled out within the grace period", 9 * time.Minute, map[string]string{"n1": other, "n2": other}, ""},
 		{"another file again", time.Hour, map[string]string{"n1": file, "n2": other}, ""},

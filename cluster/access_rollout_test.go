@@ -9,8 +9,9 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/accessmode"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // readOnlyAccessFile writes an access file in which the identity name may read everything, and returns
@@ -52,12 +53,12 @@ func TestAccessControlCanBeEnabledNodeByNode(t *testing.T) {
 				for id := range h.nodes {
 					h.awaitLog(id + `: access control can be bypassed: a node lacks a setting that others have, so its clients have full access: node="n2, n3" lacks=--access-file others=n1`)
 				}
-				st, err := h.leader().Backend().Status(testContext(t), transport.StatusRequest{})
+				st, err := h.leader().Backend().Status(testContext(t), wire.StatusRequest{})
 				if err != nil {
 					t.Fatal(err)
 				}
 				for _, n := range st.Nodes {
-					if open := n.Access == transport.AccessOpen; open != (n.ID != "n1") || n.Access == "" {
+					if open := n.Access == accessmode.Open; open != (n.ID != "n1") || n.Access == "" {
 						t.Errorf("%s has the wrong access mode %q", n.ID, n.Access)
 					}
 				}

@@ -15,7 +15,6 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
 )
 
 // Tokens of the identities that startWithAccessControl defines.
@@ -118,7 +117,7 @@ func TestListReturnsOnlyReadableNames(t *testing.T) {
 		c := h.clientAs(reader)
 		for _, size := range []int{1, 7, 30, 60, 100} {
 			var got []string
-			req := transport.ListRequest{Limit: size}
+			req := sema.ListRequest{Limit: size}
 			for {
 				page, err := c.List(testContext(t), req)
 				if err != nil {
@@ -139,7 +138,7 @@ func TestListReturnsOnlyReadableNames(t *testing.T) {
 				t.Errorf("page size %d: got %q, want %q", size, got, want)
 			}
 		}
-		if _, err := c.List(testContext(t), transport.ListRequest{Prefix: "b/"}); !errors.Is(err, sema.ErrDenied) {
+		if _, err := c.List(testContext(t), sema.ListRequest{Prefix: "b/"}); !errors.Is(err, sema.ErrDenied) {
 			t.Errorf("list without permission: got %v, want ErrDenied", err)
 		}
 		if _, err := c.ForceRelease(testContext(t), "a/01", 1); !errors.Is(err, sema.ErrDenied) {

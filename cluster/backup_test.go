@@ -16,14 +16,14 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 func takeBackup(t testing.TB, c *client.Client) []byte {
 	t.Helper()
 	ctx := testContext(t)
 	var file bytes.Buffer
-	if err := c.Save(ctx, transport.SaveRequest{}, &file); err != nil {
+	if err := c.Save(ctx, sema.SaveRequest{}, &file); err != nil {
 		t.Fatal(err)
 	}
 	return file.Bytes()
@@ -104,7 +104,7 @@ func (h *history) takeBackupSlowly(t testing.TB, leader *cluster.Node) []byte {
 	t.Helper()
 	var file bytes.Buffer
 	chunks := 0
-	err := leader.Backend().(transport.Saver).Save(t.Context(), transport.SaveRequest{}, writerFunc(func(p []byte) (int, error) {
+	err := leader.Backend().(wire.Saver).Save(t.Context(), sema.SaveRequest{}, writerFunc(func(p []byte) (int, error) {
 		if chunks++; chunks == 4 {
 			leader.HandOver()
 		}
@@ -134,10 +134,10 @@ func TestBackupRequiresQuorum(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		var file bytes.Buffer
-		if err := c.Save(ctx, transport.SaveRequest{}, &file); err == nil || file.Len() > 0 {
+		if err := c.Save(ctx, sema.SaveRequest{}, &file); err == nil || file.Len() > 0 {
 			t.Fatalf("backup without a quorum: got %d bytes and error %v, want only an error", file.Len(), err)
 		}
-		if err := c.Save(t.Context(), transport.SaveRequest{Stale: true}, &file); err != nil {
+		if err := c.Save(t.Context(), sema.SaveRequest{Stale: true}, &file); err != nil {
 			t.Fatal(err)
 		}
 		m, s := loadBackup(t, file.Bytes())
@@ -153,21 +153,21 @@ func TestConcurrentBackupIsRejected(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		node := h.leader()
-		saver := node.Backend().(transport.Saver)
+		saver := node.Backend().(wire.Saver)
 		begun := make(chan struct{})
 		proceed := make(chan struct{})
 		full := errors.New("no space left on device")
 		var once sync.Once
 		ended := make(chan error, 1)
 		go func() {
-			ended <- saver.Save(context.Background(), transport.SaveRequest{}, writerFunc(func([]byte) (int, error) {
+			ended <- saver.Save(context.Background(), sema.SaveRequest{}, writerFunc(func([]byte) (int, error) {
 				once.Do(func() { close(begun); <-proceed })
 				return 0, full
 			}))
 		}()
 		<-begun
 		c := h.client()
-		err := c.Save(t.Context(), transport.SaveRequest{}, io.Discard)
+		err := c.Save(t.Context(), sema.SaveRequest{}, io.Discard)
 		if !errors.Is(err, sema.ErrOverloaded) || !strings.Contains(err.Error(), "is in progress") {
 			t.Errorf("concurrent backup: got %v, want ErrOverloaded", err)
 		}
@@ -176,11 +176,11 @@ func TestConcurrentBackupIsRejected(t *testing.T) {
 		if err := <-ended; !errors.Is(err, full) {
 			t.Errorf("local backup: got %v, want the writer's error", err)
 		}
-		if err := c.Save(t.Context(), transport.SaveRequest{}, writerFunc(func([]byte) (int, error) { return 0, full })); !errors.Is(err, full) {
+		if err := c.Save(t.Context(), sema.SaveRequest{}, writerFunc(func([]byte) (int, error) { return 0, full })); !errors.Is(err, full) {
 			t.Errorf("remote backup: got %v, want the writer's error", err)
 		}
 		testutil.Eventually(t, "another backup succeeds", func() error {
-			return c.Save(t.Context(), transport.SaveRequest{}, io.Discard)
+			return c.Save(t.Context(), sema.SaveRequest{}, io.Discard)
 		})
 	})
 }

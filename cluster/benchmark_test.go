@@ -8,7 +8,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // BenchmarkBlockingCycle acquires and releases through the blocking methods of a single node, with 64 goroutines per
@@ -22,14 +22,14 @@ func BenchmarkBlockingCycle(b *testing.B) {
 	b.ResetTimer()
 	b.RunParallel(func(pb *testing.PB) {
 		id := workers.Add(1)
-		req := transport.AcquireRequest{Name: fmt.Sprint("job/", id), Owner: "owner", Timeout: time.Minute}
+		req := wire.AcquireRequest{Name: fmt.Sprint("job/", id), Owner: "owner", Timeout: time.Minute}
 		req.Attempt.Client = sema.ClientID{1, byte(id), byte(id >> 8)}
 		for pb.Next() {
 			req.Attempt.Seq++
 			req.Attempt.LowestOpen = req.Attempt.Seq
 			info, err := backend.Acquire(ctx, req)
 			if err == nil {
-				_, err = backend.Release(ctx, transport.ReleaseRequest{Name: req.Name, Token: info.Token})
+				_, err = backend.Release(ctx, wire.ReleaseRequest{Name: req.Name, Token: info.Token})
 			}
 			if err != nil {
 				b.Error(err)
@@ -45,7 +45,7 @@ func BenchmarkRejectionFromMemory(b *testing.B) {
 	acquire(b, leader, "job", "holder", time.Hour)
 	backend := leader.Backend()
 	ctx := b.Context()
-	req := transport.AcquireRequest{Name: "job", Owner: "owner", Timeout: time.Minute}
+	req := wire.AcquireRequest{Name: "job", Owner: "owner", Timeout: time.Minute}
 	req.Attempt.Client = sema.ClientID{1}
 	b.ReportAllocs()
 	for b.Loop() {

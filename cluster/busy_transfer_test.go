@@ -11,10 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 const (
@@ -57,7 +58,7 @@ func (h *busyHarness) setBusy(ids ...string) {
 
 func (h *busyHarness) moveLeadership(id string) {
 	h.t.Helper()
-	if _, err := h.leader().Backend().(transport.Membership).TransferLeadership(testContext(h.t), id); err != nil {
+	if _, err := h.leader().Backend().(wire.Membership).TransferLeadership(testContext(h.t), id); err != nil {
 		h.t.Fatal(err)
 	}
 	testutil.Until(h.t, id+" leads", h.nodes[id].IsLeader)
@@ -117,7 +118,7 @@ func TestBusyLeaderOnlyWarnsIfTransferIsDisabled(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startBusyHarness(t, func(cfg *cluster.Config) { cfg.DisableBusyTransfer = true })
 		warnings := func() []string {
-			st, err := h.nodes["n2"].Backend().Status(testContext(t), transport.StatusRequest{})
+			st, err := h.nodes["n2"].Backend().Status(testContext(t), wire.StatusRequest{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -193,7 +194,7 @@ func TestBusyLeaderRetriesFailedTransfer(t *testing.T) {
 func TestBusyLeaderStaysUnderOwnRequests(t *testing.T) {
 	const locks = 100
 	list := func(ctx context.Context, c *client.Client) error {
-		_, err := c.Backend().List(ctx, transport.ListRequest{Limit: locks})
+		_, err := c.Backend().List(ctx, sema.ListRequest{Limit: locks})
 		return err
 	}
 	renew := func(ctx context.Context, c *client.Client) error {

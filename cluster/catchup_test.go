@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // A follower's process is killed and misses entries that the other nodes then compact away. After a
@@ -62,7 +62,7 @@ func (h *harness) awaitProcessCaughtUp(id string) {
 	here := h.nodes["n1"]
 	want := here.AppliedIndex()
 	testutil.Eventually(h.t, id+" has caught up", func() error {
-		st, err := here.Backend().Status(context.Background(), transport.StatusRequest{})
+		st, err := here.Backend().Status(context.Background(), wire.StatusRequest{})
 		if err != nil {
 			return err
 		}

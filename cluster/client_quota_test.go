@@ -13,8 +13,9 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -35,7 +36,7 @@ rules:
 func (h *harness) clientCount() int {
 	h.t.Helper()
 	var file bytes.Buffer
-	if err := h.leader().Backend().(transport.Saver).Save(testContext(h.t), transport.SaveRequest{}, &file); err != nil {
+	if err := h.leader().Backend().(wire.Saver).Save(testContext(h.t), sema.SaveRequest{}, &file); err != nil {
 		h.t.Fatal(err)
 	}
 	m, _ := loadBackup(h.t, file.Bytes())
@@ -52,13 +53,13 @@ func (bearerToken) RequireTransportSecurity() bool { return false }
 
 // rawCaller returns a function that sends calls to a node as the identity worker, on a stream or as
 // unary calls. Unlike the Go client, it lets the test choose client IDs.
-func (h *harness) rawCaller(node *cluster.Node, unary bool) func(c transport.Call) (sema.Info, error) {
+func (h *harness) rawCaller(node *cluster.Node, unary bool) func(c wire.Call) (sema.Info, error) {
 	h.t.Helper()
 	conn := h.dialGRPC(node, grpc.WithPerRPCCredentials(bearerToken(worker)))
-	stream := transport.NewStream(conn)
+	stream := rpcclient.NewStream(conn)
 	h.t.Cleanup(func() { stream.Close() })
 	notify := func(sema.Place) {}
-	return func(c transport.Call) (sema.Info, error) {
+	return func(c wire.Call) (sema.Info, error) {
 		c.Owner = "o"
 		c.Timeout = time.Hour
 		if unary {
@@ -66,7 +67,7 @@ func (h *harness) rawCaller(node *cluster.Node, unary bool) func(c transport.Cal
 		} else {
 			stream.Do(testContext(h.t), &c, 0, notify)
 		}
-		return c.Info, transport.ErrorFromStatus(c.Err)
+		return c.Info, wire.ErrorFromStatus(c.Err)
 	}
 }
 
@@ -96,9 +97,9 @@ func exceedClientLimit(t *testing.T, h *harness, node *cluster.Node, unary bool)
 		return sema.Attempt{Client: sema.ClientID{byte(n >> 8), byte(n), 1}, Seq: 1, LowestOpen: 1}
 	}
 	held := map[string]uint64{}
-	for n, method := range []transport.Method{transport.MethodAcquire, transport.MethodWait} {
+	for n, method := range []wire.Method{wire.MethodAcquire, wire.MethodWait} {
 		name := fmt.Sprint("a/", n)
-		info, err := call(transport.Call{Method: method, Name: name, Attempt: id(n)})
+		info, err := call(wire.Call{Method: method, Name: name, Attempt: id(n)})
 		if err != nil || info.Status != sema.Acquired {
 			t.Fatalf("acquire within the quota: %+v, %v", info, err)
 		}
@@ -106,29 +107,29 @@ func exceedClientLimit(t *testing.T, h *harness, node *cluster.Node, unary bool)
 	}
 	for n := 2; n < 20; n++ { // a new client ID each time
 		name := fmt.Sprint("a/", n%2)
-		for what, c := range map[string]transport.Call{
-			"acquire": {Method: transport.MethodAcquire, Name: fmt.Sprint("a/", n)},
-			"wait":    {Method: transport.MethodWait, Name: fmt.Sprint("a/", n)},
-			"undo":    {Method: transport.MethodRelease, Name: fmt.Sprint("a/", n)},
+		for what, c := range map[string]wire.Call{
+			"acquire": {Method: wire.MethodAcquire, Name: fmt.Sprint("a/", n)},
+			"wait":    {Method: wire.MethodWait, Name: fmt.Sprint("a/", n)},
+			"undo":    {Method: wire.MethodRelease, Name: fmt.Sprint("a/", n)},
 		} {
 			c.Attempt = id(n)
 			if _, err := call(c); !errors.Is(err, sema.ErrLimit) {
 				t.Fatalf("%s by client %d: got %v, want ErrLimit", what, n, err)
 			}
 		}
-		renewed, err := call(transport.Call{Method: transport.MethodTouch, Name: name, Token: held[name], Attempt: id(n)})
+		renewed, err := call(wire.Call{Method: wire.MethodTouch, Name: name, Token: held[name], Attempt: id(n)})
 		if err != nil || renewed.Token != held[name] {
 			t.Fatalf("renewal by client %d: %+v, %v", n, renewed, err)
 		}
-		if _, err := call(transport.Call{Method: transport.MethodRelease, Name: name, Token: 1 << 60, Attempt: id(n)}); !errors.Is(err, sema.ErrNotHeld) {
+		if _, err := call(wire.Call{Method: wire.MethodRelease, Name: name, Token: 1 << 60, Attempt: id(n)}); !errors.Is(err, sema.ErrNotHeld) {
 			t.Fatalf("release of an unknown token by client %d: got %v, want ErrNotHeld", n, err)
 		}
 	}
 	for name, token := range held {
-		if _, err := call(transport.Call{Method: transport.MethodRelease, Name: name, Token: token, Attempt: id(100)}); err != nil {
+		if _, err := call(wire.Call{Method: wire.MethodRelease, Name: name, Token: token, Attempt: id(100)}); err != nil {
 			t.Errorf("release by a new client: %v", err)
 		}
-		if info, err := call(transport.Call{Method: transport.MethodGet, Name: name}); !errors.Is(err, sema.ErrNotFound) {
+		if info, err := call(wire.Call{Method: wire.MethodGet, Name: name}); !errors.Is(err, sema.ErrNotFound) {
 			t.Errorf("get after release: got %+v, %v, want ErrNotFound", info, err)
 		}
 	}

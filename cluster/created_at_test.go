@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema/internal/host"
 	"github.com/semanode/sema/internal/lease"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // offsetClock is a clock whose time of day is wrong.
@@ -67,7 +67,7 @@ func lockEachKind(t *testing.T, c *client.Client) (locks []*client.Lock) {
 // grantRetriedAndRevoked returns the response to a repeated acquire, and the grant of a lock that was then revoked.
 func grantRetriedAndRevoked(t *testing.T, c *client.Client) []sema.Info {
 	t.Helper()
-	req := transport.AcquireRequest{Name: "retried", Owner: "alice", Timeout: time.Hour,
+	req := wire.AcquireRequest{Name: "retried", Owner: "alice", Timeout: time.Hour,
 		Attempt: sema.Attempt{Client: sema.ClientID{1}, Seq: 1, LowestOpen: 1}}
 	var retried sema.Info
 	for range 2 {
@@ -111,7 +111,7 @@ func checkCreationTime(ctx context.Context, c *client.Client, grant sema.Info) e
 		if err != nil {
 			return err
 		}
-		batch, err := c.Backend().TouchAll(ctx, transport.TouchAllRequest{Holds: []transport.HoldID{{Name: part.Name, Token: grant.Token}}})
+		batch, err := c.Backend().TouchAll(ctx, wire.TouchAllRequest{Holds: []wire.HoldID{{Name: part.Name, Token: grant.Token}}})
 		if err != nil {
 			return err
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
 )
 
 var tails = flag.Int("tails", testutil.Scale(2, 5), "number of runs for each kind of log corruption")
@@ -133,7 +132,7 @@ func findLost(cfg cluster.Config, want map[string]uint64) (string, error) {
 	}
 	for name, token := range want {
 		// A stale read is current after the acquire, and does not write to the log.
-		if got, err := node.Backend().Get(ctx, transport.GetRequest{Name: name, Stale: true}); err != nil || got.Info.Token != token {
+		if got, err := node.Backend().Get(ctx, sema.GetRequest{Name: name, Stale: true}); err != nil || got.Info.Token != token {
 			return fmt.Sprintf("%s with token %d: %+v, %v", name, token, got.Info, err), nil
 		}
 	}

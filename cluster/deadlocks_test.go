@@ -17,7 +17,6 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
 )
 
 // reportedWithin is the time in which the leader must report a deadlock, and its end.
@@ -96,7 +95,7 @@ func TestDeadlockIsReportedAcrossLeaderChange(t *testing.T) {
 			bystander.want(t, "")
 			wantDeadlocks(t, forwarded, "b", 1)
 			wantDeadlocks(t, forwarded, "c", 0)
-			got, err := forwarded.Line(testContext(t), transport.GetRequest{Name: "a", Holders: 1})
+			got, err := forwarded.Line(testContext(t), sema.GetRequest{Name: "a", Holders: 1})
 			if err != nil || len(got.Deadlocks) != 1 {
 				t.Errorf("get: got %v, %v, want one deadlock", got.Deadlocks, err)
 			}
@@ -205,7 +204,7 @@ rules:
 			const hidden = `A holds "a" and waits for "(hidden)"; somebody else holds "(hidden)" and waits for "(hidden)"; ` +
 				`C holds "(hidden)" and waits for "a"`
 			limited.want(t, hidden)
-			got, err := some.Line(testContext(t), transport.GetRequest{Name: "a", Holders: 1})
+			got, err := some.Line(testContext(t), sema.GetRequest{Name: "a", Holders: 1})
 			for _, d := range append(wantDeadlocks(t, some, "", 1), got.Deadlocks...) {
 				if err != nil || len(got.Deadlocks) != 1 || d.String() != deadlockText(hidden) {
 					t.Errorf("got %v, %v, want the names hidden", d, err)

@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 const watchdogTimeout = cluster.DefaultWatchdogTimeout
@@ -268,7 +268,7 @@ func TestStatusWarnsOfStalledDisk(t *testing.T) {
 		s := startStallTest(t, 3)
 		expectWarnings := func(ids ...string) {
 			t.Helper()
-			st, err := s.nodes[s.ids[0]].Backend().Status(testContext(t), transport.StatusRequest{})
+			st, err := s.nodes[s.ids[0]].Backend().Status(testContext(t), wire.StatusRequest{})
 			testutil.Must(t, err)
 			for _, n := range st.Nodes {
 				if strings.Contains(n.Warnings, warning) != slices.Contains(ids, n.ID) {

@@ -13,7 +13,6 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
 )
 
 func TestLocksSurviveFailover(t *testing.T) {
@@ -35,7 +34,7 @@ func TestLocksSurviveFailover(t *testing.T) {
 		}
 		h.start(leader.ID())
 		testutil.Eventually(t, "the old leader has caught up", func() error {
-			_, err := h.nodes[leader.ID()].Backend().Get(context.Background(), transport.GetRequest{Name: "fresh", Stale: true})
+			_, err := h.nodes[leader.ID()].Backend().Get(context.Background(), sema.GetRequest{Name: "fresh", Stale: true})
 			return err
 		})
 	})
@@ -257,7 +256,7 @@ func TestCallsFailWithoutQuorum(t *testing.T) {
 			t.Fatalf("got %v, want ErrOutcomeUnknown or ErrNotLeader", err)
 		}
 		testutil.Eventually(t, "the leader steps down", func() error {
-			_, err := leader.Backend().Get(context.Background(), transport.GetRequest{Name: "a"})
+			_, err := leader.Backend().Get(context.Background(), sema.GetRequest{Name: "a"})
 			if errors.Is(err, sema.ErrNotLeader) {
 				return nil
 			}

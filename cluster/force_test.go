@@ -15,7 +15,6 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
 )
 
 // acquireJobs concurrently acquires n locks, named jobs/0000 and so on.
@@ -78,7 +77,7 @@ func TestForceReleaseAllReleasesCountedLocks(t *testing.T) {
 		if again, err := c.ForceReleaseAll(testContext(t), holds, nil); err != nil || again.Holds != 0 {
 			t.Errorf("repeated release: got %+v, %v, want no locks released", again, err)
 		}
-		page, err := c.List(testContext(t), transport.ListRequest{})
+		page, err := c.List(testContext(t), sema.ListRequest{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/session"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // memoryLimits holds each node's memory limit, which tests can change.
@@ -87,7 +87,7 @@ func TestFullClusterRejectsOnlyNewLocks(t *testing.T) {
 
 		backend := leader.Backend()
 		var full *sema.FullError
-		_, err := backend.Acquire(ctx, transport.AcquireRequest{Name: "new", Owner: "o", Timeout: time.Hour})
+		_, err := backend.Acquire(ctx, wire.AcquireRequest{Name: "new", Owner: "o", Timeout: time.Hour})
 		if !errors.As(err, &full) || full.Most != 200_000 || full.Used < 190_000 || full.Used > 200_000 || full.Advice == "" {
 			t.Errorf("acquire of a new lock: got %#v, %v, want a FullError near 200 kB", full, err)
 		}
@@ -102,23 +102,23 @@ func TestFullClusterRejectsOnlyNewLocks(t *testing.T) {
 		if _, err := cl.Touch(ctx, "kept"); err != nil {
 			t.Errorf("renew: %v", err)
 		}
-		unknownClient := transport.TouchRequest{Name: "kept", Token: kept.Token, Attempt: sema.Attempt{Client: session.NewClientID()}}
+		unknownClient := wire.TouchRequest{Name: "kept", Token: kept.Token, Attempt: sema.Attempt{Client: session.NewClientID()}}
 		if _, err := backend.Touch(ctx, unknownClient); err != nil {
 			t.Errorf("renewal by an unknown client: %v", err)
 		}
 		if info, err := cl.Get(ctx, "kept"); err != nil || info.Owner != "owner" {
 			t.Errorf("get: %+v, %v", info, err)
 		}
-		if infos, err := backend.List(ctx, transport.ListRequest{Prefix: "job/", Limit: 5}); err != nil || len(infos.Infos) != 5 {
+		if infos, err := backend.List(ctx, sema.ListRequest{Prefix: "job/", Limit: 5}); err != nil || len(infos.Infos) != 5 {
 			t.Errorf("list: %+v, %v", infos, err)
 		}
 		for i := range 10 {
 			name := fmt.Sprintf("job/%d", i)
 			info, err := cl.Get(ctx, name)
 			if err == nil && i%2 == 0 {
-				_, err = backend.Release(ctx, transport.ReleaseRequest{Name: name, Token: info.Token, Attempt: sema.Attempt{Client: session.NewClientID()}})
+				_, err = backend.Release(ctx, wire.ReleaseRequest{Name: name, Token: info.Token, Attempt: sema.Attempt{Client: session.NewClientID()}})
 			} else if err == nil {
-				_, err = backend.ForceRelease(ctx, transport.ForceReleaseRequest{Name: name, Token: info.Token})
+				_, err = backend.ForceRelease(ctx, wire.ForceReleaseRequest{Name: name, Token: info.Token})
 			}
 			if err != nil {
 				t.Errorf("release of %s: %v", name, err)
@@ -141,7 +141,7 @@ func TestErrFullDecidesRetriedAttempt(t *testing.T) {
 		send := func(name string, a sema.Attempt, queued, retry bool) (sema.Info, error) {
 			ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 			defer cancel()
-			req := transport.AcquireRequest{Name: name, Owner: "o", Timeout: time.Hour, Attempt: a, Retry: retry}
+			req := wire.AcquireRequest{Name: name, Owner: "o", Timeout: time.Hour, Attempt: a, Retry: retry}
 			if queued {
 				return wait(node)(ctx, req, nil)
 			}
@@ -210,7 +210,7 @@ func TestDuplicatesAgreeWhileCapacityChanges(t *testing.T) {
 						memory["n1"].Store(50_000_000 - 49_500_000*(seq%2)) // alternates between 50 MB and 0.5 MB
 						node.UpdateRoom()
 					}
-					info, err := backend.Acquire(ctx, transport.AcquireRequest{Name: name, Owner: "o", Timeout: time.Hour, Retry: i > 0,
+					info, err := backend.Acquire(ctx, wire.AcquireRequest{Name: name, Owner: "o", Timeout: time.Hour, Retry: i > 0,
 						Attempt: sema.Attempt{Client: client, Seq: seq, LowestOpen: seq}})
 					switch {
 					case err == nil && info.Status == sema.Acquired:
@@ -255,7 +255,7 @@ func TestSmallestMemberLimitsCapacity(t *testing.T) {
 		memory[small].Store(100_000)
 		for _, node := range h.nodes {
 			testutil.Eventually(t, node.ID()+" has the smallest capacity", func() error {
-				st, err := node.Backend().Status(context.Background(), transport.StatusRequest{NodeOnly: true})
+				st, err := node.Backend().Status(context.Background(), wire.StatusRequest{NodeOnly: true})
 				if err != nil {
 					return err
 				}

@@ -18,7 +18,7 @@ import (
 	"github.com/semanode/sema/internal/dispatch"
 	"github.com/semanode/sema/internal/session"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -151,7 +151,7 @@ func TestFullNodeAcceptsCopyOfQueuedGRPCWait(t *testing.T) {
 			if err == nil {
 				_, err = stream.Recv()
 			}
-			return transport.ErrorFromStatus(err)
+			return wire.ErrorFromStatus(err)
 		}
 		id := session.NewClientID()
 		testutil.Must(t, join(id))

@@ -13,7 +13,6 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
 )
 
 // cutSeed seeds the random choices of the disk fault tests.
@@ -189,7 +188,7 @@ func (l *ledger) verify(t testing.TB, c *client.Client) []string {
 func listTokens(ctx context.Context, t testing.TB, c *client.Client) map[string]uint64 {
 	t.Helper()
 	tokens := map[string]uint64{}
-	for req := (transport.ListRequest{}); ; {
+	for req := (sema.ListRequest{}); ; {
 		page, err := c.List(ctx, req)
 		if err != nil {
 			t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // probe sends a GET request to a handler.
@@ -44,7 +44,7 @@ func TestReadinessRequiresQuorum(t *testing.T) {
 		health := survivor.HealthHandler()
 		awaitProbe(t, health, "/readyz", 200, "ok\n")
 		testutil.Eventually(t, "n1 is a follower or the leader", func() error { // A candidate may have a leader's name, and Raft would not clear it when that leader dies.
-			st, err := survivor.Backend().Status(t.Context(), transport.StatusRequest{NodeOnly: true})
+			st, err := survivor.Backend().Status(t.Context(), wire.StatusRequest{NodeOnly: true})
 			if err == nil && st.Nodes[0].State == "candidate" {
 				err = errors.New("n1 is a candidate")
 			}

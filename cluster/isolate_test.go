@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // Two calls of Isolate use the same lock through the same node. The first loses it to a forced release,
@@ -31,7 +31,7 @@ func TestIsolateCallsOnOneNodeDoNotShareLock(t *testing.T) {
 			first <- err
 		}()
 		hold := <-entered
-		if _, err := node.Backend().ForceRelease(ctx, transport.ForceReleaseRequest{Name: "shared", Token: hold.Token}); err != nil {
+		if _, err := node.Backend().ForceRelease(ctx, wire.ForceReleaseRequest{Name: "shared", Token: hold.Token}); err != nil {
 			t.Fatal(err)
 		}
 		_, err := sema.Isolate(ctx, node, "shared", "second", func(work context.Context, mine sema.Info) (int, error) {
@@ -43,7 +43,7 @@ func TestIsolateCallsOnOneNodeDoNotShareLock(t *testing.T) {
 			case <-work.Done():
 				return 0, context.Cause(work)
 			}
-			got, err := node.Backend().Get(ctx, transport.GetRequest{Name: "shared"})
+			got, err := node.Backend().Get(ctx, sema.GetRequest{Name: "shared"})
 			if err != nil || got.Info.Token != mine.Token {
 				t.Errorf("the first Isolate released the second's lock: %+v, %v", got, err)
 			}

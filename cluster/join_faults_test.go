@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // members returns the IDs of all voters and non-voters, according to the leader.
 func (h *harness) members() (ids []string) {
 	h.t.Helper()
-	st, err := h.leader().Backend().Status(context.Background(), transport.StatusRequest{})
+	st, err := h.leader().Backend().Status(context.Background(), wire.StatusRequest{})
 	if err != nil {
 		h.t.Fatal(err)
 	}

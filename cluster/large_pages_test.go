@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -29,8 +29,8 @@ func TestWatchSplitsInitialStateByBytes(t *testing.T) {
 	}
 	synced := errors.New("synced")
 	seen := 0
-	err := m.watch(t.Context(), transport.WatchRequest{}, func(encoded transport.EncodedChange) error {
-		if len(encoded) > transport.MaxMessageBytes {
+	err := m.watch(t.Context(), wire.WatchRequest{}, func(encoded wire.EncodedChange) error {
+		if len(encoded) > wire.MaxMessageBytes {
 			t.Errorf("a message has %d bytes", len(encoded))
 		}
 		message := encoded.ProtoReflect().Interface().(*semav1.WatchResponse)
@@ -48,12 +48,12 @@ func TestListWithinLimitsSlotsAcrossPrefixes(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		node := startWithAccessControl(t, 1, nil).leader()
-		var req transport.ListRequest
+		var req sema.ListRequest
 		for i := range 2*fsm.MaxPageSlots/sema.MaxPermits + 1 {
 			name := fmt.Sprintf("%02d", i)
 			req.Within = append(req.Within, name)
 			terms := sema.Terms{Permits: sema.MaxPermits, Weight: sema.MaxPermits}
-			if _, err := node.Backend().Acquire(testContext(t), transport.AcquireRequest{Name: name, Owner: "o", Timeout: time.Hour, Terms: &terms}); err != nil {
+			if _, err := node.Backend().Acquire(testContext(t), wire.AcquireRequest{Name: name, Owner: "o", Timeout: time.Hour, Terms: &terms}); err != nil {
 				t.Fatal(err)
 			}
 		}

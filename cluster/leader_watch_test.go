@@ -4,7 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // After an election, a status request can fetch the leader's address before the follower's own poll does.
@@ -16,7 +16,7 @@ func TestLeaderHintUsesAddressFromStatusRequest(t *testing.T) {
 		synctest.Wait()
 		follower.ForgetLeaderAddr()
 
-		if _, err := follower.Backend().Status(testContext(t), transport.StatusRequest{}); err != nil {
+		if _, err := follower.Backend().Status(testContext(t), wire.StatusRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()

@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // sleepUntilExpired returns shortly after the lock's deadline.
@@ -21,7 +21,7 @@ func sleepUntilExpired(info sema.Info) { time.Sleep(time.Until(info.ExpiresAt) +
 // acquireAsBob acquires a lock without the node's own session, like a different client.
 func acquireAsBob(t *testing.T, n *cluster.Node, name string) sema.Info {
 	t.Helper()
-	info, err := n.Backend().Acquire(t.Context(), transport.AcquireRequest{Name: name, Owner: "bob", Timeout: time.Minute})
+	info, err := n.Backend().Acquire(t.Context(), wire.AcquireRequest{Name: name, Owner: "bob", Timeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,13 +82,13 @@ func TestAcquireReportsConcurrentRelease(t *testing.T) {
 			statuses := make(chan sema.Status, 8)
 			for range cap(statuses) {
 				wg.Go(func() {
-					info, err := leader.Backend().Acquire(ctx, transport.AcquireRequest{Name: "race", Owner: "bob", Timeout: time.Minute})
+					info, err := leader.Backend().Acquire(ctx, wire.AcquireRequest{Name: "race", Owner: "bob", Timeout: time.Minute})
 					if err != nil {
 						t.Error(err)
 					}
 					statuses <- info.Status
 					if info.Status == sema.Acquired {
-						if _, err := leader.Backend().Release(ctx, transport.ReleaseRequest{Name: "race", Token: info.Token}); err != nil {
+						if _, err := leader.Backend().Release(ctx, wire.ReleaseRequest{Name: "race", Token: info.Token}); err != nil {
 							t.Error(err)
 						}
 					}
@@ -118,7 +118,7 @@ func TestExpiredLockIsRemovedAfterRetention(t *testing.T) {
 		kept := acquire(t, leader, "kept", "alice", time.Hour)
 		backend := leader.Backend()
 		testutil.Eventually(t, "the expired lock is removed", func() error {
-			_, err := backend.Get(context.Background(), transport.GetRequest{Name: "abandoned", Stale: true})
+			_, err := backend.Get(context.Background(), sema.GetRequest{Name: "abandoned", Stale: true})
 			if errors.Is(err, sema.ErrNotFound) {
 				return nil
 			}
@@ -187,7 +187,7 @@ func TestPollingWritesNoEntries(t *testing.T) {
 		if entries := commandEntries(t, leader, before); entries > 0 {
 			t.Fatalf("1,000 rejections wrote %d entries, want 0", entries)
 		}
-		retry := transport.AcquireRequest{Name: "busy", Owner: "bob", Timeout: time.Minute, Retry: true}
+		retry := wire.AcquireRequest{Name: "busy", Owner: "bob", Timeout: time.Minute, Retry: true}
 		if _, err := leader.Backend().Acquire(context.Background(), retry); err != nil {
 			t.Fatal(err)
 		}
@@ -209,7 +209,7 @@ func TestListAndStaleReads(t *testing.T) {
 		acquire(t, leader, "other", "alice", time.Minute)
 		var names []string
 		for after := ""; ; {
-			page, err := leader.Backend().List(ctx, transport.ListRequest{Prefix: "list/", After: after, Limit: 10})
+			page, err := leader.Backend().List(ctx, sema.ListRequest{Prefix: "list/", After: after, Limit: 10})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -224,11 +224,11 @@ func TestListAndStaleReads(t *testing.T) {
 			t.Fatalf("got %q, want list/00 to list/24", names)
 		}
 		follower := h.follower()
-		if _, err := follower.Backend().List(ctx, transport.ListRequest{}); !errors.Is(err, sema.ErrNotLeader) {
+		if _, err := follower.Backend().List(ctx, sema.ListRequest{}); !errors.Is(err, sema.ErrNotLeader) {
 			t.Fatalf("list on a follower: got %v, want ErrNotLeader", err)
 		}
 		testutil.Eventually(t, "the follower has all locks", func() error {
-			page, err := follower.Backend().List(ctx, transport.ListRequest{Stale: true})
+			page, err := follower.Backend().List(ctx, sema.ListRequest{Stale: true})
 			if err == nil && len(page.Infos) != 26 {
 				err = fmt.Errorf("got %d locks", len(page.Infos))
 			}

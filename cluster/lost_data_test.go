@@ -10,13 +10,13 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // statusWarnings returns the warnings of the cluster's status, as one node sees it.
 func statusWarnings(t *testing.T, n *cluster.Node) string {
 	t.Helper()
-	st, err := n.Backend().Status(t.Context(), transport.StatusRequest{})
+	st, err := n.Backend().Status(t.Context(), wire.StatusRequest{})
 	testutil.Must(t, err)
 	return strings.Join(st.Warnings(), "\n")
 }

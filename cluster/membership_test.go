@@ -22,7 +22,7 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -41,7 +41,7 @@ func (h *harness) prepareJoin(id string) cluster.Config {
 // voters returns the IDs of the voters, according to the leader.
 func (h *harness) voters() (ids []string) {
 	h.t.Helper()
-	st, err := h.leader().Backend().Status(context.Background(), transport.StatusRequest{})
+	st, err := h.leader().Backend().Status(context.Background(), wire.StatusRequest{})
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -274,7 +274,7 @@ func TestMemberCanChangeAddress(t *testing.T) {
 			h.cfgs[id] = cfg
 			node := h.start(id)
 			testutil.Eventually(t, id+" is reachable at its new address", func() error {
-				st, err := h.leader().Backend().Status(context.Background(), transport.StatusRequest{})
+				st, err := h.leader().Backend().Status(context.Background(), wire.StatusRequest{})
 				if err != nil {
 					return err
 				}
@@ -328,18 +328,18 @@ func TestInvalidMembershipChangesAreRejected(t *testing.T) {
 		if _, err := c.TransferLeadership(ctx, "n9"); !errors.Is(err, sema.ErrNotFound) {
 			t.Errorf("transfer to an unknown node: got %v, want ErrNotFound", err)
 		}
-		members := h.leader().Backend().(transport.Membership)
+		members := h.leader().Backend().(wire.Membership)
 		for name, c := range map[string]struct {
-			req  transport.JoinRequest
+			req  wire.JoinRequest
 			want error
 		}{
-			"different disk":              {transport.JoinRequest{ID: "n1", Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrMembership},
-			"address of another member":   {transport.JoinRequest{ID: "n9", Incarnation: [16]byte{1}, RaftAddr: h.nodes["n1"].RaftAddr(), Level: fsm.Level}, sema.ErrMembership},
-			"move without an incarnation": {transport.JoinRequest{ID: "n1", RaftAddr: "127.0.0.1:1", Moves: true, Level: fsm.Level}, sema.ErrMembership},
-			"unknown initial member":      {transport.JoinRequest{ID: "n9", RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrMembership},
-			"empty ID":                    {transport.JoinRequest{Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrInvalid},
-			"ID with @":                   {transport.JoinRequest{ID: "n@1", Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrInvalid},
-			"empty address":               {transport.JoinRequest{ID: "n9", Incarnation: [16]byte{1}, Level: fsm.Level}, sema.ErrInvalid},
+			"different disk":              {wire.JoinRequest{ID: "n1", Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrMembership},
+			"address of another member":   {wire.JoinRequest{ID: "n9", Incarnation: [16]byte{1}, RaftAddr: h.nodes["n1"].RaftAddr(), Level: fsm.Level}, sema.ErrMembership},
+			"move without an incarnation": {wire.JoinRequest{ID: "n1", RaftAddr: "127.0.0.1:1", Moves: true, Level: fsm.Level}, sema.ErrMembership},
+			"unknown initial member":      {wire.JoinRequest{ID: "n9", RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrMembership},
+			"empty ID":                    {wire.JoinRequest{Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrInvalid},
+			"ID with @":                   {wire.JoinRequest{ID: "n@1", Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrInvalid},
+			"empty address":               {wire.JoinRequest{ID: "n9", Incarnation: [16]byte{1}, Level: fsm.Level}, sema.ErrInvalid},
 		} {
 			if _, err := members.Join(ctx, c.req); !errors.Is(err, c.want) {
 				t.Errorf("%s: got %v, want %v", name, err, c.want)
@@ -441,7 +441,7 @@ func TestSecondBootstrapAfterDiskLossStopsNode(t *testing.T) {
 			h.start(id)
 		}
 		h.awaitVoters("n1", "n2", "n3")
-		before, err := h.nodes["n2"].Backend().Status(context.Background(), transport.StatusRequest{NodeOnly: true})
+		before, err := h.nodes["n2"].Backend().Status(context.Background(), wire.StatusRequest{NodeOnly: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -453,7 +453,7 @@ func TestSecondBootstrapAfterDiskLossStopsNode(t *testing.T) {
 			t.Errorf("n1 shut down with %v, want ErrFoundedAgain", err)
 		}
 
-		after, err := h.nodes["n2"].Backend().Status(context.Background(), transport.StatusRequest{NodeOnly: true})
+		after, err := h.nodes["n2"].Backend().Status(context.Background(), wire.StatusRequest{NodeOnly: true})
 		if err != nil || after.ClusterID != before.ClusterID {
 			t.Errorf("got cluster ID %q, %v, want %q", after.ClusterID, err, before.ClusterID)
 		}
@@ -501,8 +501,8 @@ func TestAddressChangeOfNonMemberIsRejected(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
-		members := h.leader().Backend().(transport.Membership)
-		_, err := members.Join(context.Background(), transport.JoinRequest{ID: "n4", Incarnation: [16]byte{4}, RaftAddr: "127.0.0.1:1", Moves: true, Level: fsm.Level})
+		members := h.leader().Backend().(wire.Membership)
+		_, err := members.Join(context.Background(), wire.JoinRequest{ID: "n4", Incarnation: [16]byte{4}, RaftAddr: "127.0.0.1:1", Moves: true, Level: fsm.Level})
 		if !errors.Is(err, sema.ErrNotFound) {
 			t.Errorf("got %v, want ErrNotFound", err)
 		}
@@ -518,7 +518,7 @@ func TestDuplicateRemovalKeepsNewIncarnation(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		ctx := testContext(t)
 		h.kill("n1")
-		membership := func() transport.Membership { return h.leader().Backend().(transport.Membership) }
+		membership := func() wire.Membership { return h.leader().Backend().(wire.Membership) }
 		var name string
 		retryOnLeader := func(do func() error) {
 			t.Helper()
@@ -532,7 +532,7 @@ func TestDuplicateRemovalKeepsNewIncarnation(t *testing.T) {
 			})
 		}
 		retryOnLeader(func() (err error) { name, err = membership().Member(ctx, "n1"); return err })
-		first := transport.RemoveRequest{ID: "n1", Member: name}
+		first := wire.RemoveRequest{ID: "n1", Member: name}
 		retryOnLeader(func() error { return membership().Remove(ctx, first) })
 		if _, err := membership().Member(ctx, "n1"); !errors.Is(err, sema.ErrNotFound) {
 			t.Errorf("Member after the removal: got %v, want ErrNotFound", err)
@@ -548,7 +548,7 @@ func TestDuplicateRemovalKeepsNewIncarnation(t *testing.T) {
 			t.Errorf("got member %q, %v, want a different incarnation than %q", now, err, name)
 		}
 		h.awaitVoters("n1", "n2", "n3")
-		if err := membership().Remove(ctx, transport.RemoveRequest{ID: "n1"}); err != nil { // the request of an older client
+		if err := membership().Remove(ctx, wire.RemoveRequest{ID: "n1"}); err != nil { // the request of an older client
 			t.Fatal(err)
 		}
 		h.awaitVoters("n2", "n3")

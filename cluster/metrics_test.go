@@ -21,7 +21,7 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/host"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // A metricsHarness is a harness with a metrics registry for each node.
@@ -191,7 +191,7 @@ func TestMetricsCountRetriedGrantOnce(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 1, nil)
 		b := s.leader().Backend()
-		req := transport.AcquireRequest{Name: "a", Owner: "owner", Timeout: time.Minute, Attempt: sema.Attempt{Client: [16]byte{1}, Seq: 1, LowestOpen: 1}}
+		req := wire.AcquireRequest{Name: "a", Owner: "owner", Timeout: time.Minute, Attempt: sema.Attempt{Client: [16]byte{1}, Seq: 1, LowestOpen: 1}}
 		for range 3 {
 			if info, err := b.Acquire(testContext(t), req); err != nil || info.Status != sema.Acquired {
 				t.Fatal(info, err)

@@ -14,7 +14,7 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // also returns the options of a multi-lock with the given further names.
@@ -103,12 +103,12 @@ func wantReserved(t *testing.T, n *cluster.Node, name, waitingFor string) {
 		}
 	}
 	c := localClient(t, n)
-	got, err := n.Backend().Get(t.Context(), transport.GetRequest{Name: name, Holders: 1})
+	got, err := n.Backend().Get(t.Context(), sema.GetRequest{Name: name, Holders: 1})
 	if err != nil || got.Reserved != 1 || got.Reclaimable() {
 		t.Fatalf("get %s: %+v, %v", name, got, err)
 	}
 	check("get", got.Info, got.Reservations)
-	for _, req := range []transport.ListRequest{{Prefix: name, Holders: 1}, {Within: []string{name}, Holders: 1}} {
+	for _, req := range []sema.ListRequest{{Prefix: name, Holders: 1}, {Within: []string{name}, Holders: 1}} {
 		page, err := c.List(t.Context(), req)
 		if err != nil || len(page.Infos) != 1 {
 			t.Fatalf("list %+v: %+v, %v", req, page, err)
@@ -288,7 +288,7 @@ func TestDisconnectedMultiLockLosesReservations(t *testing.T) {
 		terms := also("b", "c")
 		ctx, disconnect := context.WithCancel(t.Context())
 		defer disconnect()
-		_, err := leader.Backend().Wait(ctx, transport.AcquireRequest{Name: "a", Owner: "waiter", Timeout: time.Hour, Terms: &terms,
+		_, err := leader.Backend().Wait(ctx, wire.AcquireRequest{Name: "a", Owner: "waiter", Timeout: time.Hour, Terms: &terms,
 			Attempt: sema.Attempt{Client: sema.ClientID{1}, Seq: 1}}, func(sema.Place) { disconnect() })
 		if !errors.Is(err, sema.ErrOutcomeUnknown) {
 			t.Fatalf("got %v, want ErrOutcomeUnknown", err)
@@ -325,12 +325,12 @@ func TestPrefixReleaseEndsWholeMultiLocks(t *testing.T) {
 		mustHold(t, c.WithTerms(also("jobs/1", "jobs/2")), "other", time.Hour)
 		mustHold(t, c, "kept", time.Hour)
 		beginWait(t, c.WithTerms(also("kept")), "jobs/reserved", time.Hour)
-		forcer := h.leader().Backend().(transport.Forcer)
-		counted, err := forcer.CountHolds(t.Context(), transport.HoldsRequest{Prefix: "jobs/"})
+		forcer := h.leader().Backend().(wire.Forcer)
+		counted, err := forcer.CountHolds(t.Context(), wire.HoldsRequest{Prefix: "jobs/"})
 		if err != nil || counted.Holds != 2 {
 			t.Fatalf("counted %+v, %v, want 2", counted, err)
 		}
-		ended, err := forcer.EndHolds(t.Context(), transport.HoldsRequest{Prefix: "jobs/", UpTo: counted.UpTo})
+		ended, err := forcer.EndHolds(t.Context(), wire.HoldsRequest{Prefix: "jobs/", UpTo: counted.UpTo})
 		if err != nil || ended != counted {
 			t.Errorf("ended %+v, %v, want %+v", ended, err, counted)
 		}
@@ -389,7 +389,7 @@ func TestLargestMultiLocksDoNotOverflowEntries(t *testing.T) {
 		}
 		wg.Wait()
 		s.wantSum(requests*sema.MaxParts, "sema_holds")
-		if page, err := c.List(t.Context(), transport.ListRequest{Limit: transport.MaxPageSize}); err != nil || page.Next == "" {
+		if page, err := c.List(t.Context(), sema.ListRequest{Limit: sema.MaxPageSize}); err != nil || page.Next == "" {
 			t.Errorf("list: got %d names, %v", len(page.Infos), err)
 		}
 		for i := range requests / 2 {

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/backup"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
 )
 
 // After two of three disks are lost, a backup of the remaining directory contains every acknowledged
@@ -70,7 +70,7 @@ func TestSaveDirectoryBacksUpStoppedNode(t *testing.T) {
 			}
 			leader = fresh.leader()
 			c := localClient(t, leader)
-			page, err := c.List(t.Context(), transport.ListRequest{Limit: transport.MaxPageSize})
+			page, err := c.List(t.Context(), sema.ListRequest{Limit: sema.MaxPageSize})
 			if err != nil || len(page.Infos) != len(held) {
 				t.Fatalf("got %d of %d locks, %v", len(page.Infos), len(held), err)
 			}

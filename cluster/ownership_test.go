@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // Tokens of the identities that startWithTwoIdentities defines. Both may read and acquire the same
@@ -72,7 +72,7 @@ func TestOtherIdentityCannotRenewOrRelease(t *testing.T) {
 }
 
 // accountOf returns an account without quotas.
-func accountOf(identity string) *transport.Account { return &transport.Account{Identity: identity} }
+func accountOf(identity string) *wire.Account { return &wire.Account{Identity: identity} }
 
 // Each form of renewal and release is tried as another identity, as the holder, and without an
 // identity.
@@ -81,27 +81,27 @@ func TestBackendChecksLockOwnership(t *testing.T) {
 		h := startWithTwoIdentities(t, 1)
 		b := h.leader().Backend()
 		attempt := sema.Attempt{Client: sema.ClientID{1}, Seq: 1, LowestOpen: 1}
-		forms := map[string]func(name string, token uint64, by *transport.Account) error{
-			"renewal": func(name string, token uint64, by *transport.Account) error {
-				_, err := b.Touch(testContext(t), transport.TouchRequest{Name: name, Token: token, Account: by})
+		forms := map[string]func(name string, token uint64, by *wire.Account) error{
+			"renewal": func(name string, token uint64, by *wire.Account) error {
+				_, err := b.Touch(testContext(t), wire.TouchRequest{Name: name, Token: token, Account: by})
 				return err
 			},
-			"batch renewal": func(name string, token uint64, by *transport.Account) error {
-				outcomes, err := b.TouchAll(testContext(t), transport.TouchAllRequest{Holds: []transport.HoldID{{Name: name, Token: token}}, Account: by})
+			"batch renewal": func(name string, token uint64, by *wire.Account) error {
+				outcomes, err := b.TouchAll(testContext(t), wire.TouchAllRequest{Holds: []wire.HoldID{{Name: name, Token: token}}, Account: by})
 				return errors.Join(err, outcomes[0].Err)
 			},
-			"release": func(name string, token uint64, by *transport.Account) error {
-				_, err := b.Release(testContext(t), transport.ReleaseRequest{Name: name, Token: token, Account: by})
+			"release": func(name string, token uint64, by *wire.Account) error {
+				_, err := b.Release(testContext(t), wire.ReleaseRequest{Name: name, Token: token, Account: by})
 				return err
 			},
-			"release of an attempt": func(name string, _ uint64, by *transport.Account) error {
-				_, err := b.Release(testContext(t), transport.ReleaseRequest{Name: name, Attempt: attempt, Account: by})
+			"release of an attempt": func(name string, _ uint64, by *wire.Account) error {
+				_, err := b.Release(testContext(t), wire.ReleaseRequest{Name: name, Attempt: attempt, Account: by})
 				return err
 			},
 		}
 		for form, do := range forms {
 			for _, tc := range []struct {
-				holder, by *transport.Account
+				holder, by *wire.Account
 				want       error
 			}{
 				{accountOf("victim"), accountOf("thief"), sema.ErrNotHeld},
@@ -112,14 +112,14 @@ func TestBackendChecksLockOwnership(t *testing.T) {
 				attempt.Seq++
 				attempt.LowestOpen = attempt.Seq
 				name := fmt.Sprint("own/", attempt.Seq)
-				info, err := b.Acquire(testContext(t), transport.AcquireRequest{Name: name, Owner: "o", Timeout: time.Hour, Attempt: attempt, Account: tc.holder})
+				info, err := b.Acquire(testContext(t), wire.AcquireRequest{Name: name, Owner: "o", Timeout: time.Hour, Attempt: attempt, Account: tc.holder})
 				if err != nil || info.Status != sema.Acquired {
 					t.Fatal(info, err)
 				}
 				if err := do(name, info.Token, tc.by); !errors.Is(err, tc.want) {
 					t.Errorf("%s of a lock of %v by %v: got %v, want %v", form, tc.holder, tc.by, err, tc.want)
 				}
-				got, err := b.Get(testContext(t), transport.GetRequest{Name: name})
+				got, err := b.Get(testContext(t), sema.GetRequest{Name: name})
 				if tc.want != nil && (err != nil || got.Info.Token != info.Token || got.Info.UpdatedAt != info.UpdatedAt) {
 					t.Errorf("%s was rejected but changed the lock: got %+v, %v, want %+v", form, got.Info, err, info)
 				}
@@ -138,15 +138,15 @@ func TestOtherIdentityCannotCancelWait(t *testing.T) {
 		placed := make(chan struct{}, 1)
 		granted := make(chan error, 1)
 		go func() {
-			_, err := b.Wait(testContext(t), transport.AcquireRequest{Name: "a/x", Owner: "victim", Timeout: time.Hour, Attempt: attempt, Account: accountOf("victim")},
+			_, err := b.Wait(testContext(t), wire.AcquireRequest{Name: "a/x", Owner: "victim", Timeout: time.Hour, Attempt: attempt, Account: accountOf("victim")},
 				func(sema.Place) { placed <- struct{}{} })
 			granted <- err
 		}()
 		<-placed
-		if _, err := b.Release(testContext(t), transport.ReleaseRequest{Name: "a/x", Attempt: attempt, Account: accountOf("thief")}); !errors.Is(err, sema.ErrNotHeld) {
+		if _, err := b.Release(testContext(t), wire.ReleaseRequest{Name: "a/x", Attempt: attempt, Account: accountOf("thief")}); !errors.Is(err, sema.ErrNotHeld) {
 			t.Errorf("cancellation by another identity: got %v, want ErrNotHeld", err)
 		}
-		if _, err := b.Release(testContext(t), transport.ReleaseRequest{Name: "a/x", Token: first.Token}); err != nil {
+		if _, err := b.Release(testContext(t), wire.ReleaseRequest{Name: "a/x", Token: first.Token}); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-granted; err != nil {
@@ -169,16 +169,16 @@ func TestGuessedTokenCannotRelease(t *testing.T) {
 			go func() {
 				defer func() { guessed <- struct{}{} }()
 				for n := uint64(i); ctx.Err() == nil; n++ {
-					_, _ = b.Release(ctx, transport.ReleaseRequest{Name: "a/x", Token: last + 1 + n%200, Account: accountOf("thief")})
+					_, _ = b.Release(ctx, wire.ReleaseRequest{Name: "a/x", Token: last + 1 + n%200, Account: accountOf("thief")})
 				}
 			}()
 		}
 		for range 100 {
-			info, err := b.Acquire(testContext(t), transport.AcquireRequest{Name: "a/x", Owner: "victim", Timeout: time.Hour, Account: accountOf("victim")})
+			info, err := b.Acquire(testContext(t), wire.AcquireRequest{Name: "a/x", Owner: "victim", Timeout: time.Hour, Account: accountOf("victim")})
 			if err != nil || info.Status != sema.Acquired {
 				t.Fatalf("%+v, %v", info, err)
 			}
-			if released, err := b.Release(testContext(t), transport.ReleaseRequest{Name: "a/x", Token: info.Token, Account: accountOf("victim")}); !released || err != nil {
+			if released, err := b.Release(testContext(t), wire.ReleaseRequest{Name: "a/x", Token: info.Token, Account: accountOf("victim")}); !released || err != nil {
 				t.Fatalf("release by the holder: got %v, %v, want true", released, err)
 			}
 		}
@@ -195,12 +195,12 @@ func TestLockFromBeforeAccountsIsUnprotected(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, func(c *cluster.Config) { c.Host.Level = fsm.LevelAccounts - 1 })
 		b := h.leader().Backend()
-		info, err := b.Acquire(testContext(t), transport.AcquireRequest{Name: "a/x", Owner: "o", Timeout: time.Hour, Account: accountOf("victim")})
+		info, err := b.Acquire(testContext(t), wire.AcquireRequest{Name: "a/x", Owner: "o", Timeout: time.Hour, Account: accountOf("victim")})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, identity := range []string{"victim", "another"} {
-			if _, err := b.Touch(testContext(t), transport.TouchRequest{Name: "a/x", Token: info.Token, Account: accountOf(identity)}); err != nil {
+			if _, err := b.Touch(testContext(t), wire.TouchRequest{Name: "a/x", Token: info.Token, Account: accountOf(identity)}); err != nil {
 				t.Errorf("%s: %v", identity, err)
 			}
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // staleNames routes new connections as outdated DNS records do. Open connections stay where they are.
@@ -47,16 +47,16 @@ func (s *staleNames) set(targets map[string]string) {
 func (s *staleNames) swap(a, b string) { s.set(map[string]string{a: b, b: a}) }
 
 // statusAt returns the status of the cluster as one node reports it.
-func (h *harness) statusAt(id string) transport.ClusterStatus {
+func (h *harness) statusAt(id string) sema.ClusterStatus {
 	h.t.Helper()
-	st, err := h.nodes[id].Backend().Status(context.Background(), transport.StatusRequest{})
+	st, err := h.nodes[id].Backend().Status(context.Background(), wire.StatusRequest{})
 	testutil.Must(h.t, err)
 	return st
 }
 
-func statusOf(t *testing.T, st transport.ClusterStatus, id string) transport.NodeStatus {
+func statusOf(t *testing.T, st sema.ClusterStatus, id string) sema.NodeStatus {
 	t.Helper()
-	i := slices.IndexFunc(st.Nodes, func(n transport.NodeStatus) bool { return n.ID == id })
+	i := slices.IndexFunc(st.Nodes, func(n sema.NodeStatus) bool { return n.ID == id })
 	if i < 0 {
 		t.Fatalf("%s is missing from %+v", id, st)
 	}

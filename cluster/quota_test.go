@@ -16,7 +16,6 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport"
 )
 
 // startWithQuota starts a cluster in which the identity worker may lock every name, within the given limits.
@@ -72,7 +71,7 @@ func TestQuotaReclaimsForEveryNameOfASwap(t *testing.T) {
 		mustHold(t, n, "a", time.Second)
 		mustHold(t, n, "b", time.Second)
 		time.Sleep(2 * time.Second)
-		swap.Account = &transport.Account{Identity: "gateway", AllHolds: 4}
+		swap.Account = &wire.Account{Identity: "gateway", AllHolds: 4}
 		wantSwap(t, n, true, asAttempt(swap))
 	})
 }
@@ -101,7 +100,7 @@ func TestNameQuotaCountsWaitingMultiLocks(t *testing.T) {
 				t.Errorf("%s: acquire of a sixth name: got %v, want ErrLimit", when, err)
 			}
 			swap := asAttempt(swapGrant("e", time.Hour))
-			swap.Account = &transport.Account{Identity: "gateway", AllNames: 5}
+			swap.Account = &wire.Account{Identity: "gateway", AllNames: 5}
 			if _, err := trySwap(t, h.leader(), swap); !errors.Is(err, sema.ErrLimit) {
 				t.Errorf("%s: swap of a sixth name: got %v, want ErrLimit", when, err)
 			}
@@ -112,8 +111,8 @@ func TestNameQuotaCountsWaitingMultiLocks(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantRejected("under the second leader")
-		busy, err := h.leader().Backend().Acquire(ctx, transport.AcquireRequest{Name: "gate", Owner: "me", Timeout: time.Hour, Retry: true,
-			Terms: also("e").Pointer(), Attempt: asAttempt(wire.SwapRequest{}).Attempt, Account: &transport.Account{Identity: "ci", AllNames: 5}})
+		busy, err := h.leader().Backend().Acquire(ctx, wire.AcquireRequest{Name: "gate", Owner: "me", Timeout: time.Hour, Retry: true,
+			Terms: also("e").Pointer(), Attempt: asAttempt(wire.SwapRequest{}).Attempt, Account: &wire.Account{Identity: "ci", AllNames: 5}})
 		if err != nil || busy.Status != sema.OwnedBySomeoneElse {
 			t.Errorf("retried try of a busy multi-lock: got %v, %v, want OwnedBySomeoneElse", busy.Status, err)
 		}
@@ -139,8 +138,8 @@ func TestNameQuotaCountsPendingRequestsWithoutAnIdentity(t *testing.T) {
 		wg.Go(func() { _, _ = embedded.Lock(ctx, "gate", client.LockOptions{Also: parts("a")}) }) // it waits until ctx is canceled
 		synctest.Wait()
 
-		_, err := n.Backend().Acquire(ctx, transport.AcquireRequest{Name: "b", Owner: "me", Timeout: time.Hour,
-			Attempt: asAttempt(wire.SwapRequest{}).Attempt, Account: &transport.Account{Identity: "ci", AllNames: 2}})
+		_, err := n.Backend().Acquire(ctx, wire.AcquireRequest{Name: "b", Owner: "me", Timeout: time.Hour,
+			Attempt: asAttempt(wire.SwapRequest{}).Attempt, Account: &wire.Account{Identity: "ci", AllNames: 2}})
 		if !errors.Is(err, sema.ErrLimit) {
 			t.Errorf("acquire of a third name: got %v, want ErrLimit", err)
 		}
@@ -154,13 +153,13 @@ func TestNameQuotaRepeatsRecordedOutcomes(t *testing.T) {
 		h.awaitCurrentLevel()
 		n := h.leader()
 		ctx := testContext(t)
-		req := transport.AcquireRequest{Name: "a", Owner: "me", Timeout: time.Hour, Retry: true,
-			Attempt: asAttempt(wire.SwapRequest{}).Attempt, Account: &transport.Account{Identity: "ci", AllNames: 1}}
+		req := wire.AcquireRequest{Name: "a", Owner: "me", Timeout: time.Hour, Retry: true,
+			Attempt: asAttempt(wire.SwapRequest{}).Attempt, Account: &wire.Account{Identity: "ci", AllNames: 1}}
 		grant, err := n.Backend().Acquire(ctx, req)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := n.Backend().Release(ctx, transport.ReleaseRequest{Name: "a", Token: grant.Token}); err != nil {
+		if _, err := n.Backend().Release(ctx, wire.ReleaseRequest{Name: "a", Token: grant.Token}); err != nil {
 			t.Fatal(err)
 		}
 		mustHold(t, n, "b", time.Hour)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // A leader that cannot reach a majority may have been replaced, so its state may be out of date.
@@ -15,18 +15,18 @@ func TestLeaderWithoutQuorumServesOnlyStaleReads(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
 	for name, req := range map[string]any{
-		"get":           transport.GetRequest{Name: "held"},
-		"get free":      transport.GetRequest{Name: "free"},
-		"get queue":     transport.GetRequest{Name: "held", Line: 1, Holders: 1},
-		"list":          transport.ListRequest{},
-		"list prefixes": transport.ListRequest{Within: []string{"h"}},
+		"get":           sema.GetRequest{Name: "held"},
+		"get free":      sema.GetRequest{Name: "free"},
+		"get queue":     sema.GetRequest{Name: "held", Line: 1, Holders: 1},
+		"list":          sema.ListRequest{},
+		"list prefixes": sema.ListRequest{Within: []string{"h"}},
 	} {
-		read := func(ctx context.Context, b transport.Backend, stale bool) (err error) {
+		read := func(ctx context.Context, b wire.Backend, stale bool) (err error) {
 			switch req := req.(type) {
-			case transport.GetRequest:
+			case sema.GetRequest:
 				req.Stale = stale
 				_, err = b.Get(ctx, req)
-			case transport.ListRequest:
+			case sema.ListRequest:
 				req.Stale = stale
 				_, err = b.List(ctx, req)
 			}

@@ -14,7 +14,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // recorded is a data directory with a snapshot followed by log entries. Later versions must be able to
@@ -61,7 +61,7 @@ func TestRecordedDirectoryOpens(t *testing.T) {
 	if next := acquire(t, c, "next", "carol", time.Minute); next.Token <= last.Token {
 		t.Errorf("got token %d, want more than %d", next.Token, last.Token)
 	}
-	if _, err := n.Backend().Acquire(ctx, transport.AcquireRequest{Name: "more", Owner: "ci", Timeout: time.Minute, Account: &transport.Account{Identity: "ci", Holds: 1}}); !errors.Is(err, sema.ErrLimit) {
+	if _, err := n.Backend().Acquire(ctx, wire.AcquireRequest{Name: "more", Owner: "ci", Timeout: time.Minute, Account: &wire.Account{Identity: "ci", Holds: 1}}); !errors.Is(err, sema.ErrLimit) {
 		t.Errorf("acquire over the recorded quota: got %v, want ErrLimit", err)
 	}
 }
@@ -93,7 +93,7 @@ func record(t *testing.T) {
 		}
 		return nil
 	})
-	if _, err := n.Backend().Acquire(ctx, transport.AcquireRequest{Name: "counted", Owner: "ci", Timeout: 7 * 24 * time.Hour, Account: &transport.Account{Identity: "ci", Holds: 1}}); err != nil {
+	if _, err := n.Backend().Acquire(ctx, wire.AcquireRequest{Name: "counted", Owner: "ci", Timeout: 7 * 24 * time.Hour, Account: &wire.Account{Identity: "ci", Holds: 1}}); err != nil {
 		t.Fatal(err)
 	}
 	acquire(t, n, "late", "bob", 7*24*time.Hour)

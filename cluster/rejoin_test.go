@@ -10,7 +10,7 @@ import (
 
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // newUniformHarness gives all nodes the same Peers and Join, like the pods of a StatefulSet. The
@@ -80,7 +80,7 @@ func (h *harness) startUniform(ready func() error, ids ...string) {
 
 func (h *harness) clusterID(id string) string {
 	h.t.Helper()
-	st, err := h.nodes[id].Backend().Status(context.Background(), transport.StatusRequest{NodeOnly: true})
+	st, err := h.nodes[id].Backend().Status(context.Background(), wire.StatusRequest{NodeOnly: true})
 	if err != nil {
 		h.t.Fatal(err)
 	}

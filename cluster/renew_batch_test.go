@@ -9,22 +9,22 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // manyRenewals returns a request with n renewals that alternate between two locks. Every thousandth has
 // an unknown token.
-func manyRenewals(t *testing.T, b transport.Backend, n int) transport.TouchAllRequest {
+func manyRenewals(t *testing.T, b wire.Backend, n int) wire.TouchAllRequest {
 	t.Helper()
-	var ids []transport.HoldID
+	var ids []wire.HoldID
 	for _, name := range []string{"kept/a", "kept/b"} {
-		info, err := b.Acquire(t.Context(), transport.AcquireRequest{Name: name, Owner: "bob", Timeout: time.Minute})
+		info, err := b.Acquire(t.Context(), wire.AcquireRequest{Name: name, Owner: "bob", Timeout: time.Minute})
 		if err != nil || info.Status != sema.Acquired {
 			t.Fatalf("%+v, %v", info, err)
 		}
-		ids = append(ids, transport.HoldID{Name: name, Token: info.Token})
+		ids = append(ids, wire.HoldID{Name: name, Token: info.Token})
 	}
-	req := transport.TouchAllRequest{Holds: make([]transport.HoldID, n)}
+	req := wire.TouchAllRequest{Holds: make([]wire.HoldID, n)}
 	for i := range req.Holds {
 		if req.Holds[i] = ids[i%2]; i%1000 == 999 {
 			req.Holds[i].Token += 100
@@ -40,7 +40,7 @@ func TestTouchAllKeepsResultOrder(t *testing.T) {
 		b := h.leader().Backend()
 		all := manyRenewals(t, b, 5000)
 		for _, n := range []int{1, 256, 257, 1024, 1025, 5000} {
-			req := transport.TouchAllRequest{Holds: all.Holds[:n]}
+			req := wire.TouchAllRequest{Holds: all.Holds[:n]}
 			outcomes, err := b.TouchAll(t.Context(), req)
 			if err != nil || len(outcomes) != n {
 				t.Fatalf("%d renewals: got %d results, %v", n, len(outcomes), err)
@@ -62,7 +62,7 @@ func TestTouchAllDoesNotBlockOtherClients(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		leader := h.leader()
 		b := leader.Backend()
-		req := manyRenewals(t, b, transport.MaxTouches)
+		req := manyRenewals(t, b, wire.MaxTouches)
 		first := leader.AppliedIndex()
 		done := make(chan error, 1)
 		go func() {
@@ -71,12 +71,12 @@ func TestTouchAllDoesNotBlockOtherClients(t *testing.T) {
 		}()
 		testutil.Until(t, "the renewals have started", func() bool { return leader.AppliedIndex() >= first+2 })
 		for i := range others {
-			if _, err := b.Acquire(t.Context(), transport.AcquireRequest{Name: fmt.Sprintf("other/%d", i), Owner: "eve", Timeout: time.Minute}); err != nil {
+			if _, err := b.Acquire(t.Context(), wire.AcquireRequest{Name: fmt.Sprintf("other/%d", i), Owner: "eve", Timeout: time.Minute}); err != nil {
 				t.Fatal(err)
 			}
 			select {
 			case err := <-done:
-				t.Fatalf("%d renewals finished (%v) before %d sequential acquires", transport.MaxTouches, err, i+1)
+				t.Fatalf("%d renewals finished (%v) before %d sequential acquires", wire.MaxTouches, err, i+1)
 			default:
 			}
 		}
@@ -91,7 +91,7 @@ func TestTouchAllStopsWhenCanceled(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		leader := h.leader()
 		b := leader.Backend()
-		req := manyRenewals(t, b, transport.MaxTouches)
+		req := manyRenewals(t, b, wire.MaxTouches)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		outcomes, err := b.TouchAll(ctx, req)

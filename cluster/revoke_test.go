@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -22,7 +22,7 @@ func revoke(h *harness, node *cluster.Node, as access.Token, name string, token 
 	ctx := metadata.AppendToOutgoingContext(testContext(h.t), "authorization", "Bearer "+string(as))
 	m, err := semav1.NewRevokerClient(h.dialGRPC(node)).Revoke(ctx,
 		&semav1.RevokeRequest{Name: name, Token: token, Grace: durationpb.New(grace)})
-	return transport.InfoFromWire(m.GetInfo()), transport.ErrorFromStatus(err)
+	return wire.InfoFromWire(m.GetInfo()), wire.ErrorFromStatus(err)
 }
 
 // The permission on one name revokes a whole multi-lock. The follower forwards the request and audits it.
@@ -85,15 +85,15 @@ func TestCutOffLockIsReclaimedAtItsDeadline(t *testing.T) {
 			}
 			held := mustHold(t, c.WithTerms(terms), "a", ttl)
 			if reason == sema.Revoked {
-				req := transport.RevokeRequest{Name: "a", Token: held.Token, Grace: renewable}
-				if _, err := backend.(transport.Revoker).Revoke(t.Context(), req); err != nil {
+				req := wire.RevokeRequest{Name: "a", Token: held.Token, Grace: renewable}
+				if _, err := backend.(wire.Revoker).Revoke(t.Context(), req); err != nil {
 					t.Fatal(err)
 				}
 			}
 			next := beginWait(t, c.Fork(), "a", time.Minute)
-			renew := func() transport.TouchOutcome {
-				holds := []transport.HoldID{{Name: "a", Token: held.Token}}
-				outcomes, err := backend.TouchAll(t.Context(), transport.TouchAllRequest{Holds: holds})
+			renew := func() wire.TouchOutcome {
+				holds := []wire.HoldID{{Name: "a", Token: held.Token}}
+				outcomes, err := backend.TouchAll(t.Context(), wire.TouchAllRequest{Holds: holds})
 				if err != nil {
 					t.Fatal(err)
 				}

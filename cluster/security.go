@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/internal/network/hostport"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/network/raftport"
 )
 
 // The flags and fields that protect the ports, for use in error messages.
@@ -28,7 +28,7 @@ func (c Config) validateListen() error {
 		errs = append(errs, member.Invalid("max-conns", strconv.Itoa(c.MaxConns), "0 (the default, 10000) or more"))
 	}
 	if c.PeerTLS != nil {
-		if err := transport.CheckNodeTLS(c.PeerTLS()); err != nil {
+		if err := raftport.CheckNodeTLS(c.PeerTLS()); err != nil {
 			errs = append(errs, member.Invalid("peer-tls", "", "a valid TLS configuration for a node: "+err.Error()))
 		}
 	}

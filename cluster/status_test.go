@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 func TestStatusReportsVersionsAndFeatureLevels(t *testing.T) {
@@ -30,7 +30,7 @@ func TestStatusReportsVersionsAndFeatureLevels(t *testing.T) {
 
 		// A restarted node has not applied its log until there is a leader.
 		h.closeAll()
-		st, err := h.start("n1").Backend().Status(testContext(t), transport.StatusRequest{})
+		st, err := h.start("n1").Backend().Status(testContext(t), wire.StatusRequest{})
 		if err != nil || st.FeatureLevel() != 0 {
 			t.Errorf("without a leader: got %+v, %v, want an unknown feature level", st, err)
 		}

@@ -9,17 +9,17 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // A waitMethod returns a function with the behavior of the node's Wait.
-type waitMethod func(n *cluster.Node) func(ctx context.Context, req transport.AcquireRequest, notify func(sema.Place)) (sema.Info, error)
+type waitMethod func(n *cluster.Node) func(ctx context.Context, req wire.AcquireRequest, notify func(sema.Place)) (sema.Info, error)
 
 // forWaitMethods runs test in virtual time for each of the leader's two implementations of a wait: the
 // one that blocks a goroutine, and the one that uses callbacks.
 func forWaitMethods(t *testing.T, test func(t *testing.T, wait waitMethod)) {
 	runSimulated(t, "blocking", func(t *testing.T) {
-		test(t, func(n *cluster.Node) func(context.Context, transport.AcquireRequest, func(sema.Place)) (sema.Info, error) {
+		test(t, func(n *cluster.Node) func(context.Context, wire.AcquireRequest, func(sema.Place)) (sema.Info, error) {
 			return n.Backend().Wait
 		})
 	})
@@ -28,7 +28,7 @@ func forWaitMethods(t *testing.T, test func(t *testing.T, wait waitMethod)) {
 
 // An asyncCall receives the callbacks of an asynchronous call.
 type asyncCall struct {
-	transport.Started
+	wire.Started
 	done   chan struct{}
 	notify func(sema.Place)
 }
@@ -42,11 +42,11 @@ func (a *asyncCall) Placed(p sema.Place) {
 }
 
 // asyncWait is the waitMethod that uses StartWait and EndWait, as the stream server does.
-func asyncWait(n *cluster.Node) func(context.Context, transport.AcquireRequest, func(sema.Place)) (sema.Info, error) {
-	return func(ctx context.Context, req transport.AcquireRequest, notify func(sema.Place)) (sema.Info, error) {
-		b := n.Backend().(transport.WaitStarter)
+func asyncWait(n *cluster.Node) func(context.Context, wire.AcquireRequest, func(sema.Place)) (sema.Info, error) {
+	return func(ctx context.Context, req wire.AcquireRequest, notify func(sema.Place)) (sema.Info, error) {
+		b := n.Backend().(wire.WaitStarter)
 		a := &asyncCall{done: make(chan struct{}), notify: notify}
-		a.Call = transport.Call{Method: transport.MethodWait, Name: req.Name, Owner: req.Owner, Timeout: req.Timeout, Attempt: req.Attempt, Retry: req.Retry, Positions: req.Positions}
+		a.Call = wire.Call{Method: wire.MethodWait, Name: req.Name, Owner: req.Owner, Timeout: req.Timeout, Attempt: req.Attempt, Retry: req.Retry, Positions: req.Positions}
 		a.Deadline, _ = ctx.Deadline()
 		a.By = a
 		if !b.StartWait(&a.Started) {
@@ -87,7 +87,7 @@ func TestWaitsEndWithLeadership(t *testing.T) {
 			return err
 		})
 		again := wait.enqueue(t.Context(), t, leader, name, "next", 1, true)
-		if _, err := leader.Backend().Release(t.Context(), transport.ReleaseRequest{Name: name, Token: held.Token}); err != nil {
+		if _, err := leader.Backend().Release(t.Context(), wire.ReleaseRequest{Name: name, Token: held.Token}); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-again; err != nil {

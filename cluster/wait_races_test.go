@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // The leader removes the waiters of disconnected clients and revokes their grants, but never a grant
@@ -21,8 +21,8 @@ import (
 func shortLinger(c *cluster.Config) { c.WaiterLinger = 200 * time.Millisecond }
 
 // requestOf returns an acquire request with the given client ID and sequence number.
-func requestOf(name string, client, seq uint64, retry bool) transport.AcquireRequest {
-	return transport.AcquireRequest{Name: name, Owner: "owner", Timeout: time.Minute, Retry: retry,
+func requestOf(name string, client, seq uint64, retry bool) wire.AcquireRequest {
+	return wire.AcquireRequest{Name: name, Owner: "owner", Timeout: time.Minute, Retry: retry,
 		Attempt: sema.Attempt{Client: sema.ClientID{1, byte(client), byte(client >> 8)}, Seq: seq, LowestOpen: seq}}
 }
 
@@ -154,7 +154,7 @@ func TestUndeliveredGrantIsRevoked(t *testing.T) {
 			}()
 			testutil.Until(t, "the waiter is queued", func() bool { return len(queueOf(t, n, name)) > 0 })
 			go func() {
-				_, _ = n.Backend().Release(context.Background(), transport.ReleaseRequest{Name: name, Token: held.Token})
+				_, _ = n.Backend().Release(context.Background(), wire.ReleaseRequest{Name: name, Token: held.Token})
 			}()
 			time.Sleep(time.Duration(i%4) * syncLatency / 2) // before, during or after the commit
 			cancel()
@@ -297,7 +297,7 @@ func TestUndoEndsAConnectedWait(t *testing.T) {
 		}()
 		awaitQueueLength(t, n, "a", 1)
 
-		_, _ = n.Backend().Release(t.Context(), transport.ReleaseRequest{Name: "a", Attempt: req.Attempt})
+		_, _ = n.Backend().Release(t.Context(), wire.ReleaseRequest{Name: "a", Attempt: req.Attempt})
 		awaitQueueLength(t, n, "a", 0)
 		err := testutil.Receive(t, "the end of the wait", ended)
 		if !errors.Is(err, sema.ErrAttemptFinished) {

@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/fairness"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 func TestQueueIsFIFO(t *testing.T) {
@@ -219,7 +219,7 @@ func (wait waitMethod) enqueue(ctx context.Context, t *testing.T, n *cluster.Nod
 	result = make(chan error, 1)
 	before := n.Entered()
 	go func() {
-		_, err := wait(n)(ctx, transport.AcquireRequest{Name: name, Owner: owner, Timeout: time.Minute, Retry: retry,
+		_, err := wait(n)(ctx, wire.AcquireRequest{Name: name, Owner: owner, Timeout: time.Minute, Retry: retry,
 			Attempt: sema.Attempt{Client: sema.ClientID{byte(seq)}, Seq: seq, LowestOpen: seq}}, nil)
 		result <- err
 	}()
@@ -238,7 +238,7 @@ func (wait waitMethod) enqueue(ctx context.Context, t *testing.T, n *cluster.Nod
 
 func queueOf(t *testing.T, n *cluster.Node, name string) []string {
 	t.Helper()
-	got, err := n.Backend().Get(t.Context(), transport.GetRequest{Name: name, Stale: true, Line: 100})
+	got, err := n.Backend().Get(t.Context(), sema.GetRequest{Name: name, Stale: true, Line: 100})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -346,7 +346,7 @@ func TestNewLeaderRemovesWaitersAfterGrace(t *testing.T) {
 		if queue := queueOf(t, leader, "a"); !slices.Equal(queue, []string{"dead", "alive", "dead too"}) {
 			t.Fatalf("the new leader has the wrong queue: %v", queue)
 		}
-		if _, err := leader.Backend().Release(t.Context(), transport.ReleaseRequest{Name: "b", Token: held.Token}); err != nil {
+		if _, err := leader.Backend().Release(t.Context(), wire.ReleaseRequest{Name: "b", Token: held.Token}); err != nil {
 			t.Fatal(err)
 		}
 		if info, err := leader.Get(t.Context(), "b"); err != nil || info.Owner != "dead and granted" {
@@ -354,7 +354,7 @@ func TestNewLeaderRemovesWaitersAfterGrace(t *testing.T) {
 		}
 		testutil.Eventually(t, "the disconnected waiters are removed", func() error {
 			queue := queueOf(t, leader, "a")
-			_, err := leader.Backend().Get(t.Context(), transport.GetRequest{Name: "b", Stale: true})
+			_, err := leader.Backend().Get(t.Context(), sema.GetRequest{Name: "b", Stale: true})
 			if !slices.Equal(queue, []string{"alive"}) || !errors.Is(err, sema.ErrNotFound) {
 				return fmt.Errorf("the queue of a is %v; get b: %v", queue, err)
 			}
@@ -364,7 +364,7 @@ func TestNewLeaderRemovesWaitersAfterGrace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := leader.Backend().Release(t.Context(), transport.ReleaseRequest{Name: "a", Token: info.Token}); err != nil {
+		if _, err := leader.Backend().Release(t.Context(), wire.ReleaseRequest{Name: "a", Token: info.Token}); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-alive; err != nil {

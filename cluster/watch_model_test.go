@@ -21,7 +21,7 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -31,7 +31,7 @@ type watchedMachine struct {
 	*fsm.Machine
 	index    uint64
 	seq      uint64
-	watch    func(context.Context, transport.WatchRequest, func(transport.EncodedChange) error) error
+	watch    func(context.Context, wire.WatchRequest, func(wire.EncodedChange) error) error
 	watchers []*stateWatcher
 	running  sync.WaitGroup
 }
@@ -39,7 +39,7 @@ type watchedMachine struct {
 // A stateWatcher rebuilds the machine's state from the changes that it receives.
 type stateWatcher struct {
 	ctx context.Context // done when the watcher leaves
-	req transport.WatchRequest
+	req wire.WatchRequest
 
 	mu       sync.Mutex
 	held     map[string]uint64 // the latest token of each lock
@@ -66,11 +66,11 @@ func watchMachine(t *testing.T) *watchedMachine {
 
 // join starts a watcher that runs until ctx is done or the test ends. It takes delay to process each
 // message.
-func (m *watchedMachine) join(ctx context.Context, req transport.WatchRequest, delay time.Duration) *stateWatcher {
+func (m *watchedMachine) join(ctx context.Context, req wire.WatchRequest, delay time.Duration) *stateWatcher {
 	w := &stateWatcher{ctx: ctx, req: req, held: map[string]uint64{}}
 	m.watchers = append(m.watchers, w)
 	m.running.Go(func() {
-		w.err = m.watch(ctx, req, func(c transport.EncodedChange) error {
+		w.err = m.watch(ctx, req, func(c wire.EncodedChange) error {
 			w.receive(m.t, c)
 			time.Sleep(delay)
 			return nil
@@ -79,12 +79,12 @@ func (m *watchedMachine) join(ctx context.Context, req transport.WatchRequest, d
 	return w
 }
 
-func (w *stateWatcher) receive(t *testing.T, encoded transport.EncodedChange) {
+func (w *stateWatcher) receive(t *testing.T, encoded wire.EncodedChange) {
 	var message semav1.WatchResponse
 	if err := proto.Unmarshal(encoded, &message); err != nil {
 		t.Error(err)
 	}
-	c := transport.ChangeFromWire(&message)
+	c := wire.ChangeFromWire(&message)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if c.Restart {
@@ -229,7 +229,7 @@ func changeAtRandom(m *watchedMachine, names []string, random *rand.Rand) {
 				older = nil
 			}
 		case 2, 3, 4, 5:
-			req := []transport.WatchRequest{{}, {Prefix: "b/"}, {Within: []string{"a/", "c/2"}}, {Prefix: "c/1", Within: []string{"b/", "c/"}}}[random.IntN(4)]
+			req := []wire.WatchRequest{{}, {Prefix: "b/"}, {Within: []string{"a/", "c/2"}}, {Prefix: "c/1", Within: []string{"b/", "c/"}}}[random.IntN(4)]
 			m.join(m.t.Context(), req, time.Duration(random.Int64N(int64(30*time.Millisecond))))
 		}
 	}
@@ -245,7 +245,7 @@ func TestWatcherJoiningAsLastLeavesMissesNothing(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			go leave()
 			leave = cancel
-			m.join(ctx, transport.WatchRequest{}, 0)
+			m.join(ctx, wire.WatchRequest{}, 0)
 			m.acquire(fmt.Sprint(i % 100))
 			time.Sleep(time.Duration(i%3) * 10 * time.Millisecond)
 			m.end(fmt.Sprint(i%100), fsm.Release)
@@ -264,8 +264,8 @@ func TestSlowWatcherRestarts(t *testing.T) {
 	testutil.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		m := watchMachine(t)
-		slow := m.join(t.Context(), transport.WatchRequest{}, time.Minute)
-		fast := m.join(t.Context(), transport.WatchRequest{}, 0)
+		slow := m.join(t.Context(), wire.WatchRequest{}, time.Minute)
+		fast := m.join(t.Context(), wire.WatchRequest{}, 0)
 		for i := range 2000 {
 			m.acquire(fmt.Sprint(i))
 			time.Sleep(25 * time.Millisecond)
@@ -288,12 +288,12 @@ func TestWatchersRestartAfterSnapshotInstall(t *testing.T) {
 		m.acquire("a")
 		state := m.snapshot()
 		m.acquire("b")
-		w := m.join(t.Context(), transport.WatchRequest{}, 0)
+		w := m.join(t.Context(), wire.WatchRequest{}, 0)
 		synctest.Wait()
 		if err := m.Restore(state); err != nil {
 			t.Fatal(err)
 		}
-		late := m.join(t.Context(), transport.WatchRequest{}, 0) // before any watcher is notified
+		late := m.join(t.Context(), wire.WatchRequest{}, 0) // before any watcher is notified
 		time.Sleep(time.Second)
 		m.check()
 		if w.restarts != 1 || late.restarts > 1 {
@@ -309,17 +309,17 @@ func TestWatcherLimitIsEnforced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := watchMachine(t)
 		ctx, cancel := context.WithCancel(t.Context())
-		m.join(ctx, transport.WatchRequest{}, 0)
+		m.join(ctx, wire.WatchRequest{}, 0)
 		for range cluster.MaxWatches - 1 {
-			m.join(t.Context(), transport.WatchRequest{}, 0)
+			m.join(t.Context(), wire.WatchRequest{}, 0)
 		}
 		synctest.Wait()
-		if err := m.watch(t.Context(), transport.WatchRequest{}, nil); !errors.Is(err, sema.ErrFull) {
+		if err := m.watch(t.Context(), wire.WatchRequest{}, nil); !errors.Is(err, sema.ErrFull) {
 			t.Errorf("watcher over the limit: got %v, want ErrFull", err)
 		}
 		cancel()
 		synctest.Wait()
-		m.join(t.Context(), transport.WatchRequest{}, 0)
+		m.join(t.Context(), wire.WatchRequest{}, 0)
 		m.acquire("a")
 		time.Sleep(time.Minute)
 		m.check()

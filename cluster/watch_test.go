@@ -8,7 +8,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 func TestWatchSendsStateThenChanges(t *testing.T) {
@@ -100,7 +100,7 @@ func TestWatchEndsWhenNodeCloses(t *testing.T) {
 		watching := make(chan struct{}, 1)
 		ended := make(chan error, 1)
 		go func() {
-			ended <- node.Backend().(transport.Watcher).Watch(testContext(t), transport.WatchRequest{}, func(transport.EncodedChange) error {
+			ended <- node.Backend().(wire.Watcher).Watch(testContext(t), wire.WatchRequest{}, func(wire.EncodedChange) error {
 				watching <- struct{}{}
 				return nil
 			})
@@ -110,7 +110,7 @@ func TestWatchEndsWhenNodeCloses(t *testing.T) {
 		if err := <-ended; !errors.Is(err, sema.ErrClosed) {
 			t.Errorf("running watch: got %v, want ErrClosed", err)
 		}
-		if err := node.Backend().(transport.Watcher).Watch(testContext(t), transport.WatchRequest{}, nil); !errors.Is(err, sema.ErrClosed) {
+		if err := node.Backend().(wire.Watcher).Watch(testContext(t), wire.WatchRequest{}, nil); !errors.Is(err, sema.ErrClosed) {
 			t.Errorf("new watch: got %v, want ErrClosed", err)
 		}
 	})

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // A change of version must not look like a copied, reverted or misconfigured node.
@@ -58,7 +58,7 @@ func expectHealthy(t *testing.T, n *cluster.Node) {
 	if err := n.Err(); err != nil {
 		t.Errorf("the node has stopped by itself: %v", err)
 	}
-	st, err := n.Backend().Status(context.Background(), transport.StatusRequest{NodeOnly: true})
+	st, err := n.Backend().Status(context.Background(), wire.StatusRequest{NodeOnly: true})
 	if err != nil || st.Nodes[0].Warnings != "" {
 		t.Errorf("got the status %+v, %v, want no warnings", st, err)
 	}

@@ -10,13 +10,13 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // leaderStatus returns the leader's status without writing a log entry.
-func leaderStatus(t *testing.T, c *Cluster) transport.NodeStatus {
+func leaderStatus(t *testing.T, c *Cluster) sema.NodeStatus {
 	t.Helper()
-	status, err := c.Leader().Backend().Status(t.Context(), transport.StatusRequest{NodeOnly: true})
+	status, err := c.Leader().Backend().Status(t.Context(), wire.StatusRequest{NodeOnly: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -174,9 +174,9 @@ func TestClusterFullOfClientRecordsRecoversWithoutTraffic(t *testing.T) {
 		<-time.After(5 * time.Second) // the leader reads the new limit
 		runAsNewClient := func() error {
 			attempt := sema.Attempt{Client: sema.ClientID([]byte(rand.Text())), Seq: 1, LowestOpen: 1}
-			info, err := backend.Acquire(t.Context(), transport.AcquireRequest{Name: "job", Owner: "cron", Timeout: time.Minute, Attempt: attempt})
+			info, err := backend.Acquire(t.Context(), wire.AcquireRequest{Name: "job", Owner: "cron", Timeout: time.Minute, Attempt: attempt})
 			if err == nil {
-				_, err = backend.Release(t.Context(), transport.ReleaseRequest{Name: "job", Token: info.Token})
+				_, err = backend.Release(t.Context(), wire.ReleaseRequest{Name: "job", Token: info.Token})
 			}
 			return err
 		}

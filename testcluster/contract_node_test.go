@@ -12,8 +12,8 @@ import (
 	"github.com/semanode/sema/internal/session"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/testcluster"
-	"github.com/semanode/sema/transport"
 )
 
 // expiringNode is an in-memory node whose locks expire.
@@ -22,7 +22,7 @@ type expiringNode struct {
 	early time.Duration // a flaw: how long before the deadline a waiter is served
 }
 
-func (n expiringNode) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
+func (n expiringNode) Acquire(ctx context.Context, req wire.AcquireRequest) (sema.Info, error) {
 	if ctx.Err() != nil {
 		return sema.Info{}, ctx.Err()
 	}
@@ -34,28 +34,28 @@ func (n expiringNode) Acquire(ctx context.Context, req transport.AcquireRequest)
 	return n.Node.Acquire(ctx, req)
 }
 
-func (n expiringNode) Touch(ctx context.Context, req transport.TouchRequest) (sema.Info, error) {
+func (n expiringNode) Touch(ctx context.Context, req wire.TouchRequest) (sema.Info, error) {
 	if ctx.Err() != nil {
 		return sema.Info{}, ctx.Err()
 	}
 	return n.Node.Touch(ctx, req)
 }
 
-func (n expiringNode) Release(ctx context.Context, req transport.ReleaseRequest) (bool, error) {
+func (n expiringNode) Release(ctx context.Context, req wire.ReleaseRequest) (bool, error) {
 	if ctx.Err() != nil {
 		return false, ctx.Err()
 	}
 	return n.Node.Release(ctx, req)
 }
 
-func (n expiringNode) Get(ctx context.Context, req transport.GetRequest) (transport.GetResult, error) {
+func (n expiringNode) Get(ctx context.Context, req sema.GetRequest) (sema.GetResult, error) {
 	if ctx.Err() != nil {
-		return transport.GetResult{}, ctx.Err()
+		return sema.GetResult{}, ctx.Err()
 	}
 	return n.Node.Get(ctx, req)
 }
 
-func (n expiringNode) Wait(ctx context.Context, req transport.AcquireRequest, notify func(sema.Place)) (sema.Info, error) {
+func (n expiringNode) Wait(ctx context.Context, req wire.AcquireRequest, notify func(sema.Place)) (sema.Info, error) {
 	if ctx.Err() != nil {
 		return sema.Info{}, ctx.Err()
 	}
@@ -94,7 +94,7 @@ func TestContractOfASession(t *testing.T) {
 // slowNode applies an acquire immediately, and responds a second later.
 type slowNode struct{ expiringNode }
 
-func (n slowNode) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
+func (n slowNode) Acquire(ctx context.Context, req wire.AcquireRequest) (sema.Info, error) {
 	info, err := n.expiringNode.Acquire(ctx, req)
 	if err == nil && !wakeup.Sleep(ctx, time.Second) {
 		return sema.Info{}, &sema.OutcomeUnknownError{Cause: ctx.Err()}

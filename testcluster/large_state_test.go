@@ -14,7 +14,6 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/text/shellquote"
-	"github.com/semanode/sema/transport"
 )
 
 // The client rejects messages above 1 MiB, as released clients do. It calls a follower, so
@@ -22,7 +21,7 @@ import (
 func TestLargestStateCanBeRead(t *testing.T) {
 	testutil.Long(t) // TestChaos's extreme workload also reads a state that exceeds one message
 	t.Parallel()
-	const heavyLocks, holders, waiters = 60, sema.MaxPermits, transport.MaxPageSize
+	const heavyLocks, holders, waiters = 60, sema.MaxPermits, sema.MaxPageSize
 	name := func(i int) string { return fmt.Sprintf("%0*d", sema.MaxNameBytes, i) }
 	pool := name(heavyLocks)
 	owner := strings.Repeat("o", sema.MaxOwnerBytes)
@@ -92,7 +91,7 @@ func TestLargestStateCanBeRead(t *testing.T) {
 		watch()(heavyLocks + 1)
 
 		var names []string
-		for req := (transport.ListRequest{Limit: transport.MaxPageSize, Line: waiters, Holders: transport.MaxPageSize}); ; {
+		for req := (sema.ListRequest{Limit: sema.MaxPageSize, Line: waiters, Holders: sema.MaxPageSize}); ; {
 			page, err := c.ClientOf(c.Follower().ID()).List(ctx, req)
 			if err != nil {
 				t.Fatal(err)
@@ -109,7 +108,7 @@ func TestLargestStateCanBeRead(t *testing.T) {
 		}
 
 		seen := 0
-		for req := (transport.GetRequest{Name: pool, Line: waiters, Holders: transport.MaxPageSize}); ; {
+		for req := (sema.GetRequest{Name: pool, Line: waiters, Holders: sema.MaxPageSize}); ; {
 			got, err := c.ClientOf(c.Follower().ID()).Line(ctx, req)
 			if err != nil || len(got.Line) != waiters {
 				t.Fatalf("got %d of %d waiters: %v", len(got.Line), waiters, err)

@@ -8,8 +8,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/testcluster"
-	"github.com/semanode/sema/transport"
 )
 
 // A partitioned leader appends a removal that is never committed. It must not report the node as
@@ -33,7 +33,7 @@ func TestUncommittedRemovalIsNotReported(t *testing.T) {
 		awaitOtherLeader(c, leader)
 		c.Heal()
 		expectService(t, operator.Client)
-		st, err := c.Leader().Backend().Status(t.Context(), transport.StatusRequest{})
+		st, err := c.Leader().Backend().Status(t.Context(), wire.StatusRequest{})
 		if err != nil || len(st.Nodes) != 3 {
 			t.Errorf("the members are %+v, error %v", st.Nodes, err)
 		}
@@ -64,8 +64,8 @@ func TestLateRemovalSparesTheNextMember(t *testing.T) {
 			if err := injury.Undo(); err != nil {
 				t.Fatal(err)
 			}
-			st, err := c.Leader().Backend().Status(t.Context(), transport.StatusRequest{})
-			if err != nil || !slices.ContainsFunc(st.Nodes, func(n transport.NodeStatus) bool { return n.ID == "n1" }) {
+			st, err := c.Leader().Backend().Status(t.Context(), wire.StatusRequest{})
+			if err != nil || !slices.ContainsFunc(st.Nodes, func(n sema.NodeStatus) bool { return n.ID == "n1" }) {
 				t.Fatalf("after round %d, n1 is not a member: %+v, error %v", round, st.Nodes, err)
 			}
 		}

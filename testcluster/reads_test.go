@@ -7,7 +7,6 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
 )
 
 // acquireWith acquires a lock that is never renewed, and returns the service that holds it.
@@ -27,9 +26,9 @@ func TestReadsReportExpiryAndPermitUsage(t *testing.T) {
 		short := acquireWith(t, cl, "pool", 2*time.Second, sema.Terms{Permits: 4, Weight: 2})
 		acquireWith(t, cl, "pool", time.Hour, sema.Terms{Permits: 5})
 		check := func(stale, wantExpired bool) error {
-			info, err1 := cl.Line(t.Context(), transport.GetRequest{Name: "pool", Stale: stale})
-			got, err2 := cl.Line(t.Context(), transport.GetRequest{Name: "pool", Stale: stale, Holders: 10})
-			page, err3 := cl.List(t.Context(), transport.ListRequest{Stale: stale, Holders: 10})
+			info, err1 := cl.Line(t.Context(), sema.GetRequest{Name: "pool", Stale: stale})
+			got, err2 := cl.Line(t.Context(), sema.GetRequest{Name: "pool", Stale: stale, Holders: 10})
+			page, err3 := cl.List(t.Context(), sema.ListRequest{Stale: stale, Holders: 10})
 			if err := errors.Join(err1, err2, err3); err != nil {
 				return err
 			}

@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // withRoundTrip returns the options of a cluster in which every round trip takes rtt.
@@ -82,17 +82,17 @@ func TestLargeClientKeepsLocksWithDistantNodes(t *testing.T) {
 }
 
 // bulkRenewal acquires a lock and returns a request that renews it n times.
-func bulkRenewal(t *testing.T, c *Cluster, name string, n int) transport.TouchAllRequest {
+func bulkRenewal(t *testing.T, c *Cluster, name string, n int) wire.TouchAllRequest {
 	t.Helper()
 	info, err := c.Client().Acquire(t.Context(), name, "owner", time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return transport.TouchAllRequest{Holds: slices.Repeat([]transport.HoldID{{Name: name, Token: info.Token}}, n)}
+	return wire.TouchAllRequest{Holds: slices.Repeat([]wire.HoldID{{Name: name, Token: info.Token}}, n)}
 }
 
 // renewedPrefix returns the number of outcomes before the first error.
-func renewedPrefix(outcomes []transport.TouchOutcome) (n int) {
+func renewedPrefix(outcomes []wire.TouchOutcome) (n int) {
 	for n < len(outcomes) && outcomes[n].Err == nil {
 		n++
 	}
@@ -125,7 +125,7 @@ func TestBulkRenewalReturnsPartialResultBeforeDeadline(t *testing.T) {
 	t.Parallel()
 	const rtt = 20 * time.Millisecond
 	Run(t, withRoundTrip(rtt), func(t *testing.T, c *Cluster) {
-		req := bulkRenewal(t, c, "a", transport.MaxTouches)
+		req := bulkRenewal(t, c, "a", wire.MaxTouches)
 		ctx := expiringContext(t, 8*rtt)
 		outcomes, err := c.Leader().Backend().TouchAll(ctx, req)
 		n := renewedPrefix(outcomes)
@@ -157,7 +157,7 @@ func TestBulkRenewalsDoNotStarveOtherRequests(t *testing.T) {
 		time.Sleep(rtt)
 		for n, limit := range map[int]time.Duration{1: 4 * rtt, 1000: 8 * rtt} {
 			began := time.Now()
-			outcomes, err := leader.TouchAll(ctx, transport.TouchAllRequest{Holds: huge.Holds[:n]})
+			outcomes, err := leader.TouchAll(ctx, wire.TouchAllRequest{Holds: huge.Holds[:n]})
 			if took := time.Since(began); renewedPrefix(outcomes) != n || took > limit {
 				t.Errorf("renewing %d locks took %v, want at most %v: %v", n, took, limit, err)
 			}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/dispatch"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/httpapi"
 	"github.com/semanode/sema/internal/testutil"
@@ -31,7 +32,7 @@ import (
 type adapter struct {
 	*securedNode
 	leader *fakenode.Node // the node itself, or the one that it forwards to
-	calls  *transport.Calls
+	calls  *dispatch.Calls
 	as     func(access.Token) adaptertest.Client
 }
 
@@ -40,7 +41,7 @@ func forEveryAdapter(t *testing.T, test func(*testing.T, adapter)) {
 	for name, connect := range adaptertest.Adapters {
 		for _, role := range []string{"leader", "follower"} {
 			runVirtual(t, name+"/"+role, func(t *testing.T) {
-				a := adapter{calls: transport.NewCalls()}
+				a := adapter{calls: dispatch.NewCalls()}
 				a.securedNode = serveSecured(t, false, func(cfg *transport.ServerConfig) {
 					cfg.MaxConns = 100
 					cfg.Calls = a.calls
@@ -71,12 +72,12 @@ func (g *securedNode) follow(addr string) {
 	})
 }
 
-var allMethods = []transport.Method{transport.MethodAcquire, transport.MethodWait, transport.MethodTouch, transport.MethodRelease, transport.MethodGet}
+var allMethods = []wire.Method{wire.MethodAcquire, wire.MethodWait, wire.MethodTouch, wire.MethodRelease, wire.MethodGet}
 
 // validCall returns a call by the given client. Each method uses a different name under prefix.
-func validCall(m transport.Method, prefix string, client byte) *transport.Call {
-	call := &transport.Call{Method: m, Name: prefix + m.String(), Token: 1000}
-	if m == transport.MethodAcquire || m == transport.MethodWait {
+func validCall(m wire.Method, prefix string, client byte) *wire.Call {
+	call := &wire.Call{Method: m, Name: prefix + m.String(), Token: 1000}
+	if m == wire.MethodAcquire || m == wire.MethodWait {
 		call.Token = 0
 		call.Owner = "me"
 		call.Timeout = time.Hour
@@ -89,7 +90,7 @@ func validCall(m transport.Method, prefix string, client byte) *transport.Call {
 // occupy acquires a name directly on the leader.
 func (a adapter) occupy(t *testing.T, name string) sema.Info {
 	t.Helper()
-	info, err := a.leader.Acquire(t.Context(), transport.AcquireRequest{Name: name, Owner: "other", Timeout: time.Hour})
+	info, err := a.leader.Acquire(t.Context(), wire.AcquireRequest{Name: name, Owner: "other", Timeout: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +114,7 @@ func TestAdaptersCheckPermissions(t *testing.T) {
 			send := a.as(tc.token)
 			for _, m := range allMethods {
 				want := tc.write
-				if m == transport.MethodGet {
+				if m == wire.MethodGet {
 					want = tc.read
 				}
 				call := validCall(m, tc.prefix, 1)
@@ -136,36 +137,36 @@ func TestAdaptersChargeTheCallersAccount(t *testing.T) {
 		for _, m := range allMethods {
 			call := validCall(m, "shipping/", 1)
 			// A claim that must be ignored.
-			call.Account = &transport.Account{Identity: "billing"}
+			call.Account = &wire.Account{Identity: "billing"}
 			call.Forwarder = "n3"
 			send(testContext(t), call)
 		}
-		want := transport.Account{Identity: "shipping", Holds: 7, Tickets: 3, AllHolds: 50}
+		want := wire.Account{Identity: "shipping", Holds: 7, Tickets: 3, AllHolds: 50}
 		charged := accountsOf(a.leader)
-		if len(charged) < 4 || slices.ContainsFunc(charged, func(got transport.Account) bool { return got != want }) {
+		if len(charged) < 4 || slices.ContainsFunc(charged, func(got wire.Account) bool { return got != want }) {
 			t.Errorf("the leader charged %+v, want %+v for each write", charged, want)
 		}
 	})
 }
 
 // accountsOf returns the account of each write that a node has received.
-func accountsOf(node *fakenode.Node) (accounts []transport.Account) {
+func accountsOf(node *fakenode.Node) (accounts []wire.Account) {
 	for _, req := range node.Requests() {
-		var account *transport.Account
+		var account *wire.Account
 		switch req := req.(type) {
-		case transport.AcquireRequest:
+		case wire.AcquireRequest:
 			account = req.Account
 		case fakenode.Wait:
 			account = req.Account
-		case transport.TouchRequest:
+		case wire.TouchRequest:
 			account = req.Account
-		case transport.ReleaseRequest:
+		case wire.ReleaseRequest:
 			account = req.Account
 		default:
 			continue
 		}
 		if account == nil {
-			account = new(transport.Account)
+			account = new(wire.Account)
 		}
 		accounts = append(accounts, *account)
 	}
@@ -176,11 +177,11 @@ func TestAdaptersRedactTheHolder(t *testing.T) {
 	testutil.Slow(t)
 	forEveryAdapter(t, func(t *testing.T, a adapter) {
 		a.reload(strings.Replace(rules, "rules:\n", "rules:\n  - {who: [shipping], names: [\"hidden/\"], rights: [acquire]}\n", 1))
-		for prefix, want := range map[string]string{"shipping/": "other", "hidden/": transport.SomebodyElse} {
-			call := validCall(transport.MethodAcquire, prefix, prefix[0])
+		for prefix, want := range map[string]string{"shipping/": "other", "hidden/": dispatch.SomebodyElse} {
+			call := validCall(wire.MethodAcquire, prefix, prefix[0])
 			a.occupy(t, call.Name)
 			a.as(shipping)(testContext(t), call)
-			if got := call.Info; call.Err != nil || got.Owner != want || (got.Token == 0) != (want == transport.SomebodyElse) {
+			if got := call.Info; call.Err != nil || got.Owner != want || (got.Token == 0) != (want == dispatch.SomebodyElse) {
 				t.Errorf("%s: got %+v, %v; want owner %q", call.Name, got, call.Err, want)
 			}
 		}
@@ -193,7 +194,7 @@ func TestAdaptersLimitClients(t *testing.T) {
 		a.reload(twoClients)
 		send := a.as(shipping)
 		for client, want := range []error{nil, nil, sema.ErrLimit} {
-			call := validCall(transport.MethodAcquire, "shipping/", byte(client+1))
+			call := validCall(wire.MethodAcquire, "shipping/", byte(client+1))
 			if send(testContext(t), call); !errors.Is(call.Err, want) {
 				t.Errorf("client %d: got %v, want %v", client+1, call.Err, want)
 			}
@@ -208,10 +209,10 @@ func TestAdaptersLimitTheRateButRenew(t *testing.T) {
 		send := a.as(limited)
 		held := a.occupy(t, "held")
 		testutil.Until(t, "a request exceeds the rate", func() bool {
-			_, err := send.Get(testContext(t), transport.GetRequest{Name: held.Name})
+			_, err := send.Get(testContext(t), sema.GetRequest{Name: held.Name})
 			return errors.Is(err, sema.ErrLimit)
 		})
-		if _, err := send.Touch(testContext(t), transport.TouchRequest{Name: held.Name, Token: held.Token}); err != nil {
+		if _, err := send.Touch(testContext(t), wire.TouchRequest{Name: held.Name, Token: held.Token}); err != nil {
 			t.Errorf("renewal above the rate: %v", err)
 		}
 	})
@@ -220,7 +221,7 @@ func TestAdaptersLimitTheRateButRenew(t *testing.T) {
 func TestAdaptersEndWaitsWhenPermissionIsRevoked(t *testing.T) {
 	testutil.Slow(t)
 	forEveryAdapter(t, func(t *testing.T, a adapter) {
-		call := validCall(transport.MethodWait, "shipping/", 1)
+		call := validCall(wire.MethodWait, "shipping/", 1)
 		a.occupy(t, call.Name)
 		send := a.as(shipping)
 		ended := make(chan error, 1)
@@ -241,8 +242,8 @@ func TestAdaptersCountAndAuditCalls(t *testing.T) {
 	testutil.Slow(t)
 	forEveryAdapter(t, func(t *testing.T, a adapter) {
 		send := a.as(shipping)
-		send(testContext(t), validCall(transport.MethodAcquire, "shipping/", 1))
-		send(testContext(t), validCall(transport.MethodAcquire, "billing/", 1))
+		send(testContext(t), validCall(wire.MethodAcquire, "shipping/", 1))
+		send(testContext(t), validCall(wire.MethodAcquire, "billing/", 1))
 		for _, of := range a.calls.Read() {
 			if of.Method == "Acquire" && (of.Codes["OK"] != 1 || of.Codes["DENIED"] != 1 || of.Took.Count != 2) {
 				t.Errorf("counted %v in %d observations, want one OK and one DENIED", of.Codes, of.Took.Count)
@@ -258,7 +259,7 @@ func TestAdaptersCountAndAuditCalls(t *testing.T) {
 // olderLeader implements the protocol of a version that does not know ChargedCall.
 type olderLeader struct {
 	semav1.UnimplementedSemaServer
-	account atomic.Pointer[transport.Account] // of the latest Release
+	account atomic.Pointer[wire.Account] // of the latest Release
 }
 
 func (*olderLeader) Exchange(stream grpc.BidiStreamingServer[semav1.ExchangeRequest, semav1.ExchangeResponse]) error {
@@ -303,7 +304,7 @@ func TestAccountReachesAnOlderLeader(t *testing.T) {
 func TestAdaptersCountADisconnectAsCanceled(t *testing.T) {
 	testutil.Slow(t)
 	forEveryAdapter(t, func(t *testing.T, a adapter) {
-		call := validCall(transport.MethodWait, "shipping/", 1)
+		call := validCall(wire.MethodWait, "shipping/", 1)
 		a.occupy(t, call.Name)
 		ctx, disconnect := context.WithCancel(t.Context())
 		defer disconnect()
@@ -311,7 +312,7 @@ func TestAdaptersCountADisconnectAsCanceled(t *testing.T) {
 		testutil.Until(t, "the waiter is queued", func() bool { return len(a.leader.Line("shipping/Wait")) == 1 })
 		disconnect()
 		testutil.Until(t, "the wait is counted as canceled", func() bool {
-			return slices.ContainsFunc(a.calls.Read(), func(of transport.CallsOf) bool { return of.Method == "Wait" && of.Codes["CANCELED"] == 1 })
+			return slices.ContainsFunc(a.calls.Read(), func(of dispatch.CallsOf) bool { return of.Method == "Wait" && of.Codes["CANCELED"] == 1 })
 		})
 	})
 }
@@ -333,13 +334,13 @@ func TestStreamsAreAuthenticatedBeforeTheirRequest(t *testing.T) {
 
 func TestLargeReadsDoNotUseTheSharedStream(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		calls := transport.NewCalls()
+		calls := dispatch.NewCalls()
 		leader := serveWith(t, transport.ServerConfig{NodeID: "n2", Calls: calls})
 		follower := serve(t, "n1", newPeers(t))
 		follower.follow("n2", leader.addr)
 		stream := newStream(t, follower.conn)
 		for _, tc := range []struct{ line, streams int }{{10, 0}, {0, 1}} {
-			call := &transport.Call{Method: transport.MethodGet, Name: "free", Line: tc.line}
+			call := &wire.Call{Method: wire.MethodGet, Name: "free", Line: tc.line}
 			stream.Do(testContext(t), call, 0, nil)
 			if _, streams := calls.Open(); status.Code(call.Err) != codes.NotFound || streams != tc.streams {
 				t.Errorf("line %d: got %v with %d streams at the leader, want NotFound with %d", tc.line, call.Err, streams, tc.streams)

@@ -171,7 +171,7 @@ var namedCalls = map[string]func(ctx context.Context, c semav1.SemaClient, name 
 		return err
 	},
 	"Wait": func(ctx context.Context, c semav1.SemaClient, name string) error {
-		_, err := transport.ReceiveWait(c, ctx, &semav1.WaitRequest{Name: name, Owner: "o", Timeout: durationpb.New(time.Minute),
+		_, err := wire.ReceiveWait(c, ctx, &semav1.WaitRequest{Name: name, Owner: "o", Timeout: durationpb.New(time.Minute),
 			Attempt: &semav1.Attempt{Client: bytes.Repeat([]byte{7}, 16), Seq: 1}}, func(*semav1.WaitResponse) error { return errQueued })
 		return err
 	},
@@ -182,7 +182,7 @@ var namedCalls = map[string]func(ctx context.Context, c semav1.SemaClient, name 
 	"TouchAll": func(ctx context.Context, c semav1.SemaClient, name string) error {
 		resp, err := c.TouchAll(ctx, &semav1.TouchAllRequest{Holds: []*semav1.Hold{{Name: name, Token: 1}}})
 		if err == nil && resp.GetOutcomes()[0].GetError() == semav1.ErrorCode_DENIED {
-			return transport.ErrorToStatus(sema.ErrDenied)
+			return wire.ErrorToStatus(sema.ErrDenied)
 		}
 		return err
 	},
@@ -290,7 +290,7 @@ func TestDenialRevealsNothing(t *testing.T) {
 	testutil.Slow(t)
 	virtual(t, func(t *testing.T) {
 		g := serveSecured(t, true, nil)
-		if _, err := g.Acquire(t.Context(), transport.AcquireRequest{Name: "billing/h", Owner: "o", Timeout: time.Minute}); err != nil {
+		if _, err := g.Acquire(t.Context(), wire.AcquireRequest{Name: "billing/h", Owner: "o", Timeout: time.Minute}); err != nil {
 			t.Fatal(err)
 		}
 		before := len(g.Requests())
@@ -308,7 +308,7 @@ func TestDenialRevealsNothing(t *testing.T) {
 				if h.Code() != f.Code() || strings.ReplaceAll(h.Message(), "billing/h", "billing/f") != f.Message() || len(h.Details()) != 1 {
 					t.Errorf("%s: got %v for a held name and %v for a free one, want the same denial", method, held, free)
 				}
-				var err error = transport.ErrorFromStatus(held)
+				var err error = wire.ErrorFromStatus(held)
 				notDenied := token == shipping && (!errors.Is(err, sema.ErrDenied) || !strings.Contains(err.Error(), "lacks the right"))
 				notUnauthenticated := token != shipping && !errors.Is(err, sema.ErrUnauthenticated)
 				if notDenied || notUnauthenticated {
@@ -346,7 +346,7 @@ func TestListIsLimitedToReadablePrefixes(t *testing.T) {
 			switch {
 			case tc.want == "?" && status.Code(err) == codes.InvalidArgument && len(got) == 0:
 			case tc.want == "" && status.Code(err) == codes.PermissionDenied && len(got) == 0:
-			case tc.want != "" && err == nil && len(got) == 1 && strings.Join(got[0].(transport.ListRequest).Within, " ") == tc.want:
+			case tc.want != "" && err == nil && len(got) == 1 && strings.Join(got[0].(sema.ListRequest).Within, " ") == tc.want:
 			default:
 				t.Errorf("list %q within %q: the backend received %v, error %v; want %q", tc.prefix, tc.within, got, err, tc.want)
 			}
@@ -368,7 +368,7 @@ func TestExchangeAuthorizesEachCall(t *testing.T) {
 		if a := k.response(2); a.GetAcquire().GetInfo().GetStatus() != semav1.Status_ACQUIRED {
 			t.Errorf("unexpected response %v", a)
 		}
-		if got := g.Requests(); len(got) != 1 || got[0].(transport.AcquireRequest).Account.Identity != "shipping" {
+		if got := g.Requests(); len(got) != 1 || got[0].(wire.AcquireRequest).Account.Identity != "shipping" {
 			t.Errorf("the backend received %v", got)
 		}
 		// New rules apply to open streams.
@@ -392,7 +392,7 @@ func TestExchangeAuthorizesEachCall(t *testing.T) {
 func TestWaitEndsWhenPermissionIsRevoked(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		g := serveSecured(t, true, nil)
-		if _, err := g.Acquire(t.Context(), transport.AcquireRequest{Name: "shipping/1", Owner: "o", Timeout: time.Minute}); err != nil {
+		if _, err := g.Acquire(t.Context(), wire.AcquireRequest{Name: "shipping/1", Owner: "o", Timeout: time.Minute}); err != nil {
 			t.Fatal(err)
 		}
 		c := g.client(shipping)
@@ -400,7 +400,7 @@ func TestWaitEndsWhenPermissionIsRevoked(t *testing.T) {
 		queued := make(chan struct{}, 2)
 		ended := make(chan error, 1)
 		go func() {
-			_, err := transport.ReceiveWait(c, testContext(t), m, func(*semav1.WaitResponse) error { queued <- struct{}{}; return nil })
+			_, err := wire.ReceiveWait(c, testContext(t), m, func(*semav1.WaitResponse) error { queued <- struct{}{}; return nil })
 			ended <- err
 		}()
 		testutil.Receive(t, "a queue position", queued)
@@ -422,7 +422,7 @@ func TestWaitEndsWhenPermissionIsRevoked(t *testing.T) {
 func TestTouchAllAuthorizesEachLock(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		g := serveSecured(t, true, nil)
-		info, err := g.Acquire(t.Context(), transport.AcquireRequest{Name: "shipping/1", Owner: "o", Timeout: time.Minute})
+		info, err := g.Acquire(t.Context(), wire.AcquireRequest{Name: "shipping/1", Owner: "o", Timeout: time.Minute})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -470,8 +470,8 @@ func TestAccountIsForwardedButCannotBeClaimed(t *testing.T) {
 	testutil.Slow(t)
 	virtual(t, func(t *testing.T) {
 		leader := &fakenode.Node{}
-		claim := metadata.AppendToOutgoingContext(testContext(t), "sema-account-bin", wire.EncodeAccount(&transport.Account{Identity: "billing"}))
-		last := func(n *fakenode.Node) *transport.Account {
+		claim := metadata.AppendToOutgoingContext(testContext(t), "sema-account-bin", wire.EncodeAccount(&wire.Account{Identity: "billing"}))
+		last := func(n *fakenode.Node) *wire.Account {
 			all := n.Requests()
 			return accountOf(all[len(all)-1])
 		}
@@ -489,7 +489,7 @@ func TestAccountIsForwardedButCannotBeClaimed(t *testing.T) {
 		g.Intercept(func(context.Context, any, func() error) error {
 			return &sema.NotLeaderError{Leader: leaderInfo}
 		})
-		want := transport.Account{Identity: "shipping", Holds: 7, Tickets: 3, AllHolds: 50}
+		want := wire.Account{Identity: "shipping", Holds: 7, Tickets: 3, AllHolds: 50}
 		if _, err := g.client(shipping).Acquire(claim, acquire); err != nil || *last(leader) != want {
 			t.Errorf("forwarded Acquire: got %+v, %v, want %+v", last(leader), err, want)
 		}
@@ -512,22 +512,22 @@ func TestAccountIsForwardedButCannotBeClaimed(t *testing.T) {
 }
 
 // serveLeader starts the peer server of a leader with the ID n2.
-func serveLeader(t *testing.T, leader transport.Backend) sema.Leader {
+func serveLeader(t *testing.T, leader wire.Backend) sema.Leader {
 	lis := listen(t)
 	runServer(t, transport.NewServer(transport.ServerConfig{NodeID: "n2", Backend: leader, FromNodes: true}), lis)
 	return sema.Leader{ID: "n2", RaftAddr: lis.Addr().String()}
 }
 
 // accountOf returns the account of a backend request, or nil.
-func accountOf(req any) *transport.Account {
+func accountOf(req any) *wire.Account {
 	switch req := req.(type) {
-	case transport.AcquireRequest:
+	case wire.AcquireRequest:
 		return req.Account
-	case transport.TouchRequest:
+	case wire.TouchRequest:
 		return req.Account
-	case transport.TouchAllRequest:
+	case wire.TouchAllRequest:
 		return req.Account
-	case transport.ReleaseRequest:
+	case wire.ReleaseRequest:
 		return req.Account
 	}
 	return nil
@@ -538,7 +538,7 @@ func TestAuditLogRecordsAdminCallsAndDenials(t *testing.T) {
 	testutil.Slow(t)
 	virtual(t, func(t *testing.T) {
 		g := serveSecured(t, true, nil)
-		info, err := g.Acquire(t.Context(), transport.AcquireRequest{Name: "shipping/1", Owner: "the owner", Timeout: time.Minute})
+		info, err := g.Acquire(t.Context(), wire.AcquireRequest{Name: "shipping/1", Owner: "the owner", Timeout: time.Minute})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -617,7 +617,7 @@ func TestRateLimitRejectsExcessRequests(t *testing.T) {
 		client := g.client(limited)
 		rejected := 0
 		for range 10 {
-			err := transport.ErrorFromStatus(namedCalls["Get"](testContext(t), client, "a"))
+			err := wire.ErrorFromStatus(namedCalls["Get"](testContext(t), client, "a"))
 			var limit *sema.LimitError
 			if errors.As(err, &limit) && limit.RetryAfter > 0 && limit.RetryAfter <= time.Second {
 				rejected++
@@ -665,7 +665,7 @@ func TestRateLimitAllowsRenewalsAndReleases(t *testing.T) {
 			t.Errorf("Release: %v, %v", m, err)
 		}
 		var limit *sema.LimitError
-		if err := transport.ErrorFromStatus(namedCalls["Get"](ctx, c, "x")); !errors.As(err, &limit) || limit.RetryAfter < 2*time.Second {
+		if err := wire.ErrorFromStatus(namedCalls["Get"](ctx, c, "x")); !errors.As(err, &limit) || limit.RetryAfter < 2*time.Second {
 			t.Errorf("Get: got %v, want a retry delay that covers the four earlier calls", err)
 		}
 	})
@@ -677,7 +677,7 @@ func TestOversizedTouchAllIsAuthenticatedFirst(t *testing.T) {
 	testutil.SkipRace(t)
 	virtual(t, func(t *testing.T) {
 		g := serveSecured(t, true, nil)
-		m := &semav1.TouchAllRequest{Holds: make([]*semav1.Hold, transport.MaxTouches+1)}
+		m := &semav1.TouchAllRequest{Holds: make([]*semav1.Hold, wire.MaxTouches+1)}
 		for i := range m.Holds {
 			m.Holds[i] = &semav1.Hold{Name: "s"}
 		}
@@ -717,7 +717,7 @@ func TestAccountIsFixedAtAuthorization(t *testing.T) {
 
 func FuzzDecodeAccount(tf *testing.F) {
 	f := fuzz.New(tf, 20_000)
-	f.Add(wire.EncodeAccount(&transport.Account{Identity: "billing", Holds: 1, Tickets: 2, AllHolds: 3, AllNames: 1<<32 - 1}))
+	f.Add(wire.EncodeAccount(&wire.Account{Identity: "billing", Holds: 1, Tickets: 2, AllHolds: 3, AllNames: 1<<32 - 1}))
 	f.Add("")
 	f.Add(strings.Repeat("\x00", 17))
 	f.Fuzz(func(t *testing.T, value string) {

@@ -47,7 +47,7 @@ type limitedNode struct {
 
 func serveLimited(t *testing.T, change func(*transport.ServerConfig)) *limitedNode {
 	n := &limitedNode{t: t, elected: make(chan struct{})}
-	n.cfg = transport.ServerConfig{NodeID: "n1", Leaders: n, Waits: transport.NewWaits("n1", callBudget), MaxConns: 1000,
+	n.cfg = transport.ServerConfig{NodeID: "n1", Leaders: n, Waits: dispatch.NewWaits("n1", callBudget), MaxConns: 1000,
 		HTTP: transport.HTTPServiceFunc(serveHTTPAPI)}
 	if change != nil {
 		change(&n.cfg)
@@ -112,20 +112,20 @@ func (n *limitedNode) request(ctx context.Context, method, path, body string) er
 }
 
 // A sender makes one call that waits for a leader. It returns nil if a leader has executed the call.
-type sender func(ctx context.Context, method transport.Method) error
+type sender func(ctx context.Context, method wire.Method) error
 
 // senders holds a function for each way in which calls reach a node.
 var senders = map[string]func(*limitedNode) sender{
 	"unary":  overAdapter("unary"),
 	"stream": overAdapter("stream"),
 	"http": func(n *limitedNode) sender {
-		return func(ctx context.Context, method transport.Method) error {
+		return func(ctx context.Context, method wire.Method) error {
 			route, body := httpCall(method)
 			return n.request(ctx, "POST", "/v1/"+route, body)
 		}
 	},
 	"batch": func(n *limitedNode) sender {
-		return func(ctx context.Context, method transport.Method) error {
+		return func(ctx context.Context, method wire.Method) error {
 			route, body := httpCall(method)
 			call := fmt.Sprintf(`{"method": %q, "request": %s}`, route, body)
 			return n.request(ctx, "POST", "/v1/batch", `{"calls": [`+call+","+call+"]}")
@@ -136,7 +136,7 @@ var senders = map[string]func(*limitedNode) sender{
 		cfg.Backend = &n.Node
 		local := transport.NewLocal(cfg)
 		return senderOf(func(ctx context.Context, call *wire.Call) {
-			call.Err = transport.ErrorFromStatus(call.Unary(ctx, local, nil).Err)
+			call.Err = wire.ErrorFromStatus(call.Unary(ctx, local, nil).Err)
 		})
 	},
 	"peer": func(n *limitedNode) sender {
@@ -147,8 +147,8 @@ var senders = map[string]func(*limitedNode) sender{
 	},
 }
 
-func httpCall(method transport.Method) (route, body string) {
-	if method == transport.MethodAcquire {
+func httpCall(method wire.Method) (route, body string) {
+	if method == wire.MethodAcquire {
 		return "acquire", `{"name": "a"}`
 	}
 	return strings.ToLower(method.String()), `{"name": "a", "token": "1000"}`
@@ -161,7 +161,7 @@ func overAdapter(name string) func(*limitedNode) sender {
 }
 
 func senderOf(client adaptertest.Client) sender {
-	return func(ctx context.Context, method transport.Method) error {
+	return func(ctx context.Context, method wire.Method) error {
 		call := validCall(method, "", 1)
 		client(ctx, call)
 		if errors.Is(call.Err, sema.ErrNotHeld) || errors.Is(call.Err, sema.ErrNotFound) {
@@ -191,7 +191,7 @@ func startFlood(t *testing.T, size int, call func(context.Context) error) *flood
 	return f
 }
 
-func (send sender) flood(t *testing.T, size int, method transport.Method) *flood {
+func (send sender) flood(t *testing.T, size int, method wire.Method) *flood {
 	return startFlood(t, size, func(ctx context.Context) error { return send(ctx, method) })
 }
 
@@ -243,10 +243,10 @@ func forEverySender(t *testing.T, test func(*testing.T, *limitedNode, sender)) {
 // and completes the admitted calls once it has a leader.
 func TestCallsWithoutLeaderStayWithinMemoryLimit(t *testing.T) {
 	forEverySender(t, func(t *testing.T, n *limitedNode, send sender) {
-		acquires := send.flood(t, floodSize, transport.MethodAcquire)
+		acquires := send.flood(t, floodSize, wire.MethodAcquire)
 		acquires.expectRejections(t, sema.ErrNotLeader)
-		release := send.flood(t, 1, transport.MethodRelease)
-		renewals := send.flood(t, floodSize, transport.MethodTouch)
+		release := send.flood(t, 1, wire.MethodRelease)
+		renewals := send.flood(t, floodSize, wire.MethodTouch)
 		renewals.expectRejections(t, sema.ErrNotLeader)
 		if bytes, rejections := n.cfg.Waits.CallMemory(); bytes > callBudget || rejections == 0 {
 			t.Errorf("got %d reserved bytes and %d rejections with a limit of %d", bytes, rejections, callBudget)
@@ -256,13 +256,13 @@ func TestCallsWithoutLeaderStayWithinMemoryLimit(t *testing.T) {
 		for _, f := range []*flood{acquires, release, renewals} {
 			f.expectSuccess(t)
 		}
-		send.flood(t, 1, transport.MethodAcquire).expectSuccess(t)
+		send.flood(t, 1, wire.MethodAcquire).expectSuccess(t)
 	})
 }
 
 func TestCallsThatFindNoLeaderReleaseTheirMemory(t *testing.T) {
 	forEverySender(t, func(t *testing.T, _ *limitedNode, send sender) {
-		for _, method := range []transport.Method{transport.MethodAcquire, transport.MethodTouch, transport.MethodRelease} {
+		for _, method := range []wire.Method{wire.MethodAcquire, wire.MethodTouch, wire.MethodRelease} {
 			send.flood(t, 1, method).cancel()
 			send.flood(t, 1, method).running.Wait() // it times out
 		}
@@ -280,7 +280,7 @@ func TestLeaderWithoutMemoryReportsOverload(t *testing.T) {
 			<-committed
 			return apply()
 		})
-		renewals := send.flood(t, floodSize, transport.MethodTouch)
+		renewals := send.flood(t, floodSize, wire.MethodTouch)
 		waiting := renewals.expectRejections(t, sema.ErrOverloaded)
 		if got := len(n.Requests()); got != waiting && got != 2*waiting { // a batch has two calls
 			t.Errorf("the backend received %d calls for %d admitted requests", got, waiting)
@@ -293,12 +293,12 @@ func TestLeaderWithoutMemoryReportsOverload(t *testing.T) {
 func TestNodeWithoutMemoryServesProbesAndOperators(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		n := serveLimited(t, nil)
-		senders["stream"](n).flood(t, floodSize, transport.MethodTouch).expectRejections(t, sema.ErrNotLeader)
+		senders["stream"](n).flood(t, floodSize, wire.MethodTouch).expectRejections(t, sema.ErrNotLeader)
 		n.Intercept(nil) // the renewals continue to wait for an election
 		ctx := testContext(t)
 		check := func(what string, err error) {
 			t.Helper()
-			if err = transport.ErrorFromStatus(err); err != nil && !errors.Is(err, sema.ErrNotFound) {
+			if err = wire.ErrorFromStatus(err); err != nil && !errors.Is(err, sema.ErrNotFound) {
 				t.Errorf("%s: %v", what, err)
 			}
 		}
@@ -368,7 +368,7 @@ func TestAcquiresLeaveMemoryForAFullBatchOfRenewals(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		const renewal = `{"method": "touch", "request": {"name": "a", "token": "1"}}`
 		n := serveLimited(t, nil)
-		senders["unary"](n).flood(t, floodSize, transport.MethodAcquire).expectRejections(t, sema.ErrNotLeader)
+		senders["unary"](n).flood(t, floodSize, wire.MethodAcquire).expectRejections(t, sema.ErrNotLeader)
 		batch := startFlood(t, 1, func(ctx context.Context) error {
 			return n.request(ctx, "POST", "/v1/batch", `{"calls": [`+strings.Repeat(renewal+",", 255)+renewal+"]}")
 		})
@@ -394,8 +394,8 @@ func TestUndoNeedsNoFurtherMemory(t *testing.T) {
 			<-ctx.Done()
 			return &sema.OutcomeUnknownError{Cause: ctx.Err()}
 		})
-		acquire := senders["http"](n).flood(t, 1, transport.MethodAcquire)
-		senders["unary"](n).flood(t, floodSize, transport.MethodTouch).expectRejections(t, sema.ErrOverloaded)
+		acquire := senders["http"](n).flood(t, 1, wire.MethodAcquire)
+		senders["unary"](n).flood(t, floodSize, wire.MethodTouch).expectRejections(t, sema.ErrOverloaded)
 		n.cfg.Waits.Bound(dispatch.CallBytes) // far less than is in use
 		before, _ := n.cfg.Waits.CallMemory()
 		acquire.cancel()
@@ -413,7 +413,7 @@ func TestBlockedListsReserveMemory(t *testing.T) {
 		n := serveLimited(t, func(cfg *transport.ServerConfig) { cfg.Waits.Bound(4 * callBudget) })
 		list := func(ctx context.Context) error {
 			_, err := n.client.List(ctx, &semav1.ListRequest{})
-			return transport.ErrorFromStatus(err)
+			return wire.ErrorFromStatus(err)
 		}
 		startFlood(t, clientport.MaxLargeAnswers, list)
 		startFlood(t, 2*floodSize, list).expectRejections(t, sema.ErrNotLeader)
@@ -429,7 +429,7 @@ func TestHungHTTPRenewalsKeepTheirSecondTry(t *testing.T) {
 			<-ctx.Done()
 			return &sema.OutcomeUnknownError{Cause: ctx.Err()}
 		})
-		renewals := senders["http"](n).flood(t, floodSize, transport.MethodTouch)
+		renewals := senders["http"](n).flood(t, floodSize, wire.MethodTouch)
 		renewals.expectRejections(t, sema.ErrNotLeader)
 		n.elect()
 		renewals.expectSuccess(t)
@@ -442,8 +442,8 @@ func TestStartedCallsReserveMemory(t *testing.T) {
 		leader := newStarter()
 		leader.Intercept(func(context.Context, any, func() error) error { return &sema.NotLeaderError{} })
 		n := serveLimited(t, func(cfg *transport.ServerConfig) { cfg.Backend = leader })
-		senders["unary"](n).flood(t, floodSize, transport.MethodAcquire).expectRejections(t, sema.ErrNotLeader)
-		acquires := senders["stream"](n).flood(t, 200, transport.MethodAcquire)
+		senders["unary"](n).flood(t, floodSize, wire.MethodAcquire).expectRejections(t, sema.ErrNotLeader)
+		acquires := senders["stream"](n).flood(t, 200, wire.MethodAcquire)
 		acquires.expectRejections(t, sema.ErrNotLeader)
 
 		deposed := leader.next(t) // it would now need a goroutine to wait for the next leader
@@ -461,7 +461,7 @@ func TestStartedCallsReserveMemory(t *testing.T) {
 
 func TestUnauthenticatedRequestsReserveNoMemory(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		waits := transport.NewWaits("n1", callBudget)
+		waits := dispatch.NewWaits("n1", callBudget)
 		var reserved uint64
 		node := serveSecured(t, false, func(cfg *transport.ServerConfig) {
 			cfg.Waits = waits
@@ -476,7 +476,7 @@ func TestUnauthenticatedRequestsReserveNoMemory(t *testing.T) {
 		})
 		for token, want := range map[string]uint64{"": 0, string(shipping): dispatch.ExclusiveCallBytes} {
 			client := adaptertest.Adapters["http"](t, adaptertest.Target{Addr: node.addr, Token: token, Dial: dialer(t)})
-			client(testContext(t), validCall(transport.MethodTouch, "shipping/", 1))
+			client(testContext(t), validCall(wire.MethodTouch, "shipping/", 1))
 			if synctest.Wait(); reserved != want {
 				t.Errorf("token %q: got %d reserved bytes, want %d", token, reserved, want)
 			}
@@ -493,8 +493,8 @@ func TestWaitersAndWatchersWithoutLeaderStayWithinMemoryLimit(t *testing.T) {
 			n.Intercept(nil)
 			startFlood(t, floodSize, n.watch).expectRejections(t, sema.ErrFull)
 			n.loseLeader()
-			send.flood(t, floodSize, transport.MethodWait).expectRejections(t, sema.ErrFull)
-			renewal := send.flood(t, 1, transport.MethodTouch)
+			send.flood(t, floodSize, wire.MethodWait).expectRejections(t, sema.ErrFull)
+			renewal := send.flood(t, 1, wire.MethodTouch)
 			n.elect()
 			renewal.expectSuccess(t)
 		})
@@ -522,12 +522,12 @@ func (n *testNode) watch(ctx context.Context) error {
 	for err == nil {
 		_, err = stream.Recv()
 	}
-	return transport.ErrorFromStatus(err)
+	return wire.ErrorFromStatus(err)
 }
 
 func TestWatchReleasesItsMemory(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		node := serveWith(t, transport.ServerConfig{NodeID: "n1", Waits: transport.NewWaits("n1", 4*dispatch.WatchBytes)})
+		node := serveWith(t, transport.ServerConfig{NodeID: "n1", Waits: dispatch.NewWaits("n1", 4*dispatch.WatchBytes)})
 		for range 2 {
 			watches := startFlood(t, 6, node.watch)
 			if open := watches.expectRejections(t, sema.ErrFull); open != 5 {

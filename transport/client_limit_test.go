@@ -11,8 +11,9 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -22,13 +23,13 @@ var twoClients = strings.ReplaceAll(strings.Replace(rules, `names: [""], rights:
 	"limits: {", "limits: {clients: 2, ")
 
 // grpcAdapters returns functions that make a call on a multiplexed stream and as a separate gRPC call.
-func grpcAdapters(t *testing.T, conn *grpc.ClientConn) map[string]func(*transport.Call) {
-	s := transport.NewStream(conn)
+func grpcAdapters(t *testing.T, conn *grpc.ClientConn) map[string]func(*wire.Call) {
+	s := rpcclient.NewStream(conn)
 	t.Cleanup(s.Close)
 	onPosition := func(sema.Place) {}
-	return map[string]func(*transport.Call){
-		"multiplexed": func(c *transport.Call) { s.Do(testContext(t), c, 0, onPosition) },
-		"unary": func(c *transport.Call) {
+	return map[string]func(*wire.Call){
+		"multiplexed": func(c *wire.Call) { s.Do(testContext(t), c, 0, onPosition) },
+		"unary": func(c *wire.Call) {
 			c.Answer = c.Unary(testContext(t), semav1.NewSemaClient(conn), onPosition)
 		},
 	}
@@ -42,15 +43,15 @@ func attemptBy(client byte, seq uint64) sema.Attempt {
 // attemptOf returns the attempt of a backend request.
 func attemptOf(req any) sema.Attempt {
 	switch req := req.(type) {
-	case transport.AcquireRequest:
+	case wire.AcquireRequest:
 		return req.Attempt
 	case fakenode.Wait:
 		return req.Attempt
-	case transport.TouchRequest:
+	case wire.TouchRequest:
 		return req.Attempt
-	case transport.TouchAllRequest:
+	case wire.TouchAllRequest:
 		return req.Attempt
-	case transport.ReleaseRequest:
+	case wire.ReleaseRequest:
 		return req.Attempt
 	}
 	return sema.Attempt{}
@@ -71,37 +72,37 @@ func TestClientLimitRejectsOnlyNewAttempts(t *testing.T) {
 			var token uint64
 			for _, step := range []struct {
 				what     string
-				method   transport.Method
+				method   wire.Method
 				name     string
 				by       sema.Attempt
 				undo     bool
 				received sema.Attempt // the attempt that reaches the backend, if err is nil
 				err      error
 			}{
-				{"an acquire by the first", transport.MethodAcquire, x, attemptBy(1, 1), false, attemptBy(1, 1), nil},
-				{"a wait by the second", transport.MethodWait, y, attemptBy(2, 1), false, attemptBy(2, 1), nil},
-				{"an acquire by a third", transport.MethodAcquire, x, attemptBy(3, 1), false, none, limit},
-				{"a wait by a third", transport.MethodWait, x, attemptBy(3, 1), false, none, limit},
-				{"a cancellation by a third", transport.MethodRelease, x, attemptBy(3, 1), true, none, limit},
-				{"a cancellation by the first", transport.MethodRelease, y, attemptBy(1, 7), true, attemptBy(1, 7), nil},
-				{"a touch by a third", transport.MethodTouch, x, attemptBy(3, 0), false, none, nil},
-				{"a touch by the second", transport.MethodTouch, x, attemptBy(2, 0), false, attemptBy(2, 0), nil},
-				{"a get", transport.MethodGet, x, attemptBy(3, 1), false, none, nil},
-				{"a denial, which comes first", transport.MethodAcquire, "billing/1", attemptBy(3, 1), false, none, sema.ErrDenied},
-				{"a release by a third", transport.MethodRelease, x, attemptBy(3, 1), false, none, nil},
-				{"an acquire by no client", transport.MethodAcquire, x, none, false, none, nil},
+				{"an acquire by the first", wire.MethodAcquire, x, attemptBy(1, 1), false, attemptBy(1, 1), nil},
+				{"a wait by the second", wire.MethodWait, y, attemptBy(2, 1), false, attemptBy(2, 1), nil},
+				{"an acquire by a third", wire.MethodAcquire, x, attemptBy(3, 1), false, none, limit},
+				{"a wait by a third", wire.MethodWait, x, attemptBy(3, 1), false, none, limit},
+				{"a cancellation by a third", wire.MethodRelease, x, attemptBy(3, 1), true, none, limit},
+				{"a cancellation by the first", wire.MethodRelease, y, attemptBy(1, 7), true, attemptBy(1, 7), nil},
+				{"a touch by a third", wire.MethodTouch, x, attemptBy(3, 0), false, none, nil},
+				{"a touch by the second", wire.MethodTouch, x, attemptBy(2, 0), false, attemptBy(2, 0), nil},
+				{"a get", wire.MethodGet, x, attemptBy(3, 1), false, none, nil},
+				{"a denial, which comes first", wire.MethodAcquire, "billing/1", attemptBy(3, 1), false, none, sema.ErrDenied},
+				{"a release by a third", wire.MethodRelease, x, attemptBy(3, 1), false, none, nil},
+				{"an acquire by no client", wire.MethodAcquire, x, none, false, none, nil},
 			} {
 				before := len(g.Requests())
-				c := &transport.Call{Method: step.method, Name: step.name, Owner: "o", Timeout: time.Minute, Token: token, Attempt: step.by}
+				c := &wire.Call{Method: step.method, Name: step.name, Owner: "o", Timeout: time.Minute, Token: token, Attempt: step.by}
 				if step.undo {
 					c.Token = 0
 				}
 				do(c)
-				if step.method == transport.MethodAcquire && c.Err == nil {
+				if step.method == wire.MethodAcquire && c.Err == nil {
 					token = c.Info.Token
 				}
 				received := g.Requests()[before:]
-				err := transport.ErrorFromStatus(c.Err)
+				err := wire.ErrorFromStatus(c.Err)
 				wrongAttempt := step.err == nil && (len(received) != 1 || attemptOf(received[0]) != step.received)
 				forwardedDespiteError := step.err != nil && len(received) > 0
 				if !matchesError(err, step.err) || wrongAttempt || forwardedDespiteError {
@@ -141,7 +142,7 @@ func TestClientLimitAllowsTouchAll(t *testing.T) {
 
 func touchAll(t *testing.T, ctx context.Context, g *securedNode, c semav1.SemaClient, client byte, want sema.Attempt, names ...string) {
 	t.Helper()
-	m := &semav1.TouchAllRequest{Attempt: transport.AttemptToWire(attemptBy(client, 0), false)}
+	m := &semav1.TouchAllRequest{Attempt: wire.AttemptToWire(attemptBy(client, 0), false)}
 	for _, name := range names {
 		m.Holds = append(m.Holds, &semav1.Hold{Name: name, Token: 1})
 	}
@@ -161,12 +162,12 @@ func TestClientLimitIgnoresRateLimitedCalls(t *testing.T) {
 			g.reload(twoClients)
 			do := grpcAdapters(t, g.connect(limited, nil))[adapter]
 			for range 15 { // far beyond the rate of one per second
-				do(&transport.Call{Method: transport.MethodTouch, Name: "x", Token: 1, Attempt: attemptBy(1, 0)})
+				do(&wire.Call{Method: wire.MethodTouch, Name: "x", Token: 1, Attempt: attemptBy(1, 0)})
 			}
 			acquire := func(client byte) error {
-				c := &transport.Call{Method: transport.MethodAcquire, Name: "x", Owner: "o", Timeout: time.Minute, Attempt: attemptBy(client, 1)}
+				c := &wire.Call{Method: wire.MethodAcquire, Name: "x", Owner: "o", Timeout: time.Minute, Attempt: attemptBy(client, 1)}
 				do(c)
-				return transport.ErrorFromStatus(c.Err)
+				return wire.ErrorFromStatus(c.Err)
 			}
 			for client := byte(2); client < 4; client++ {
 				var limit *sema.LimitError

@@ -16,8 +16,9 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/accessmode"
 	"github.com/semanode/sema/internal/testutil/fuzz"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -39,7 +40,7 @@ func TestInfoRoundTrips(t *testing.T) {
 			ExpiresAt: moment("expires"), CreatedAt: moment("created"), UpdatedAt: moment("updated"),
 			Waiting: int(rapid.Uint32().Draw(t, "waiting")),
 		}
-		encoded, err := proto.Marshal(transport.InfoToWire(info))
+		encoded, err := proto.Marshal(wire.InfoToWire(info))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -47,35 +48,35 @@ func TestInfoRoundTrips(t *testing.T) {
 		if err := proto.Unmarshal(encoded, &m); err != nil {
 			t.Fatal(err)
 		}
-		if got := transport.InfoFromWire(&m); got != info {
+		if got := wire.InfoFromWire(&m); got != info {
 			t.Fatalf("%+v came back as %+v", info, got)
 		}
 	})
 }
 
 func TestMissingFieldsAreZero(t *testing.T) {
-	if got := transport.InfoFromWire(nil); got != (sema.Info{}) {
+	if got := wire.InfoFromWire(nil); got != (sema.Info{}) {
 		t.Errorf("no Info became %+v", got)
 	}
-	if got := transport.StatusFromWire(nil); got.ClusterID != "" || got.Nodes != nil {
+	if got := wire.StatusFromWire(nil); got.ClusterID != "" || got.Nodes != nil {
 		t.Errorf("no status became %+v", got)
 	}
-	if transport.AttemptToWire(sema.Attempt{}, true) != nil {
+	if wire.AttemptToWire(sema.Attempt{}, true) != nil {
 		t.Error("a zero attempt became a message")
 	}
 	for _, number := range []semav1.Status{-1, 256, 260} {
-		if got := transport.InfoFromWire(&semav1.Info{Status: number}).Status; got.Valid() {
+		if got := wire.InfoFromWire(&semav1.Info{Status: number}).Status; got.Valid() {
 			t.Errorf("status %d became %v", number, got)
 		}
 	}
 }
 
 func TestClusterStatusRoundTrips(t *testing.T) {
-	st := transport.ClusterStatus{ClusterID: "c", Nodes: []transport.NodeStatus{
-		{ID: "n1", RaftAddr: "a:1", GRPCAddr: "a:2", Leader: true, State: "leader", Term: 7, CommitIndex: 8, AppliedIndex: 9, Access: transport.AccessOpen},
+	st := sema.ClusterStatus{ClusterID: "c", Nodes: []sema.NodeStatus{
+		{ID: "n1", RaftAddr: "a:1", GRPCAddr: "a:2", Leader: true, State: "leader", Term: 7, CommitIndex: 8, AppliedIndex: 9, Access: accessmode.Open},
 		{ID: "n2", RaftAddr: "b:1", State: "unreachable", Err: "connection refused"},
-	}, Access: map[string]string{"n1": transport.AccessOpen, "n2": "0123456789abcdef"}}
-	got := transport.StatusFromWire(transport.StatusToWire(st))
+	}, Access: map[string]string{"n1": accessmode.Open, "n2": "0123456789abcdef"}}
+	got := wire.StatusFromWire(wire.StatusToWire(st))
 	if got.ClusterID != st.ClusterID || !maps.Equal(got.Access, st.Access) || len(got.Nodes) != 2 || got.Nodes[0] != st.Nodes[0] || got.Nodes[1] != st.Nodes[1] {
 		t.Errorf("%+v came back as %+v", st, got)
 	}
@@ -144,7 +145,7 @@ func FuzzRequests(tf *testing.F) {
 		switch status.Code(err) {
 		case codes.OK:
 		case codes.InvalidArgument, codes.FailedPrecondition, codes.NotFound, codes.Aborted:
-			if !isSemaError(transport.ErrorFromStatus(err)) {
+			if !isSemaError(wire.ErrorFromStatus(err)) {
 				t.Errorf("%s: %v does not match an error of package sema", name, err)
 			}
 		case codes.Internal, codes.ResourceExhausted: // not a valid message, or too large
@@ -166,7 +167,7 @@ func isSemaError(err error) bool {
 // The conversion functions accept any response without panicking.
 func FuzzAnswers(tf *testing.F) {
 	f := fuzz.New(tf, 20_000)
-	encoded, err := proto.Marshal(&semav1.ListResponse{Infos: []*semav1.Info{transport.InfoToWire(sema.Info{Name: "a", ExpiresAt: cannedTime})}})
+	encoded, err := proto.Marshal(&semav1.ListResponse{Infos: []*semav1.Info{wire.InfoToWire(sema.Info{Name: "a", ExpiresAt: cannedTime})}})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -174,20 +175,20 @@ func FuzzAnswers(tf *testing.F) {
 	f.Fuzz(func(_ *testing.T, data []byte) {
 		var info semav1.Info
 		if proto.Unmarshal(data, &info) == nil {
-			_ = transport.InfoFromWire(&info)
+			_ = wire.InfoFromWire(&info)
 		}
 		var page semav1.ListResponse
 		if proto.Unmarshal(data, &page) == nil {
-			_ = transport.InfosFromWire(page.GetInfos())
-			_ = transport.LinesFromWire(page.GetLines())
+			_ = wire.InfosFromWire(page.GetInfos())
+			_ = wire.LinesFromWire(page.GetLines())
 		}
 		var touched semav1.TouchAllResponse
 		if proto.Unmarshal(data, &touched) == nil {
-			_ = transport.OutcomesFromWire(&touched)
+			_ = wire.OutcomesFromWire(&touched)
 		}
 		var st semav1.StatusResponse
 		if proto.Unmarshal(data, &st) == nil {
-			_ = transport.StatusFromWire(&st)
+			_ = wire.StatusFromWire(&st)
 		}
 	})
 }

@@ -1,17 +1,17 @@
 // Package transport implements the gRPC protocol between clients and nodes, and between nodes. Applications do not
 // need it: they use package client or cluster, with the types of package sema.
 //
-// A [Stream] multiplexes a client's concurrent calls over one gRPC stream, the Exchange method. A
+// An [rpcclient.Stream] multiplexes a client's concurrent calls over one gRPC stream, the Exchange method. A
 // [Server] receives them, as well as calls that use their own gRPC method and, through a [Gateway],
 // HTTP requests. For every protocol, it authenticates the client, checks its permissions and limits,
-// and passes the call to the node's [Backend]. [Starter] and [WaitStarter] avoid a goroutine per call.
+// and passes the call to the node's [wire.Backend]. [wire.Starter] and [wire.WaitStarter] avoid a goroutine per call.
 //
 // On a follower, the Backend returns [sema.NotLeaderError], and the Server forwards the call to the
 // leader, once and with the same deadline. If there is no leader, the call waits for one.
 //
-// [Backend.Wait] runs for as long as the caller is queued. If the leader changes, the call returns
+// [wire.Backend.Wait] runs for as long as the caller is queued. If the leader changes, the call returns
 // to the client, which resumes its queue position on the new leader. [Local] provides the same
-// service as a Server to callers in the same process. [ErrorToStatus] and [ErrorFromStatus] convert
+// service as a Server to callers in the same process. [wire.ErrorToStatus] and [wire.ErrorFromStatus] convert
 // errors to and from gRPC statuses, using a single table.
 //
 // # Wire protocol
@@ -23,7 +23,7 @@
 //   - "sema-free-probes", in the response header of Exchange, means that empty calls do not count
 //     toward the caller's request rate.
 //   - "sema-id-only" makes Status return only the cluster's ID. Like a health check, that needs no
-//     permission, counts toward no limit and is not audited. Older nodes ignore the key.
+//     permission, counts toward no limit and is not audited.
 //   - "sema-keepalive" requests periodic empty messages on a watch. A node that sends them repeats
 //     the key in its response header.
 //   - "sema-leader" is the leader's address, in the response header of a node that forwarded the

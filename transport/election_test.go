@@ -10,6 +10,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -99,7 +101,7 @@ func TestCallWithoutALeaderEndsBeforeItsDeadline(t *testing.T) {
 		local := transport.NewLocal(transport.ServerConfig{NodeID: "n1", Backend: node, Leaders: newFakeLeaders()})
 		defer local.Stop()
 		_, err := local.Acquire(withTimeout(t, time.Second), acquireA())
-		if !errors.Is(transport.ErrorFromStatus(err), sema.ErrNotLeader) {
+		if !errors.Is(wire.ErrorFromStatus(err), sema.ErrNotLeader) {
 			t.Fatalf("without a leader: %v", err)
 		}
 	})
@@ -111,7 +113,7 @@ func TestCallWaitsForConnectionToLeader(t *testing.T) {
 	for what, tc := range map[string]struct{ connects, most time.Duration }{"slow": {time.Second, 1100 * time.Millisecond}, "unreachable": {time.Hour, 2100 * time.Millisecond}} {
 		runVirtual(t, what, func(t *testing.T) {
 			leader := serve(t, "n1", nil)
-			peers := transport.NewPeers(func(ctx context.Context, addr string) (net.Conn, error) {
+			peers := rpcclient.NewPeers(func(ctx context.Context, addr string) (net.Conn, error) {
 				if addr == "first" {
 					select {
 					case <-time.After(tc.connects):

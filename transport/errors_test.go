@@ -15,7 +15,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/testutil/fuzz"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -44,7 +44,7 @@ var wireErrors = []struct {
 // sendError encodes an error as a status and decodes it again.
 func sendError(t testing.TB, err error) error {
 	t.Helper()
-	st, ok := status.FromError(transport.ErrorToStatus(err))
+	st, ok := status.FromError(wire.ErrorToStatus(err))
 	if !ok {
 		t.Fatalf("%v was not converted to a status", err)
 	}
@@ -56,7 +56,7 @@ func sendError(t testing.TB, err error) error {
 	if err := proto.Unmarshal(encoded, &decoded); err != nil {
 		t.Fatal(err)
 	}
-	return transport.ErrorFromStatus(status.ErrorProto(&decoded))
+	return wire.ErrorFromStatus(status.ErrorProto(&decoded))
 }
 
 func TestErrorsRoundTrip(t *testing.T) {
@@ -65,7 +65,7 @@ func TestErrorsRoundTrip(t *testing.T) {
 	}
 	for _, row := range wireErrors {
 		for _, err := range []error{row.sentinel, fmt.Errorf("release %q: %w", "a", row.sentinel)} {
-			st := status.Convert(transport.ErrorToStatus(err))
+			st := status.Convert(wire.ErrorToStatus(err))
 			if st.Code() != row.grpc {
 				t.Errorf("%v has gRPC code %v, want %v", err, st.Code(), row.grpc)
 			}
@@ -83,7 +83,7 @@ func TestErrorsRoundTrip(t *testing.T) {
 			}
 		}
 	}
-	if transport.ErrorToStatus(nil) != nil || transport.ErrorFromStatus(nil) != nil {
+	if wire.ErrorToStatus(nil) != nil || wire.ErrorFromStatus(nil) != nil {
 		t.Error("a nil error was converted to a non-nil one")
 	}
 }
@@ -147,7 +147,7 @@ func TestOtherErrorsKeepCodeAndText(t *testing.T) {
 		}
 	}
 	plain := errors.New("no status")
-	if got := transport.ErrorFromStatus(plain); got != plain {
+	if got := wire.ErrorFromStatus(plain); got != plain {
 		t.Errorf("%v became %v", plain, got)
 	}
 }
@@ -157,7 +157,7 @@ func TestUnknownErrorCodeMatchesNoSentinel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := transport.ErrorFromStatus(st.Err())
+	got := wire.ErrorFromStatus(st.Err())
 	if !strings.Contains(got.Error(), "99") || !strings.Contains(got.Error(), "quota used up") {
 		t.Errorf("got %v", got)
 	}
@@ -181,7 +181,7 @@ func FuzzErrorFromStatus(tf *testing.F) {
 	f.Fuzz(func(t *testing.T, code uint32, text string, detail []byte) {
 		st := &spb.Status{Code: int32(code), Message: text,
 			Details: []*anypb.Any{{TypeUrl: "type.googleapis.com/sema.v1.ErrorDetail", Value: detail}}}
-		err := transport.ErrorFromStatus(status.ErrorProto(st))
+		err := wire.ErrorFromStatus(status.ErrorProto(st))
 		if (err == nil) != (code == 0) {
 			t.Fatalf("code %d became %v", code, err)
 		}

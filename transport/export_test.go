@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -37,6 +38,6 @@ func (s *Server) Methods() (all []string) {
 const MaxTickets = maxTickets
 
 // SaveOver serves one call of the backup service over the given stream.
-func SaveOver(b Backend, m *semav1.SaveRequest, stream grpc.ServerStreamingServer[semav1.SaveResponse]) error {
+func SaveOver(b wire.Backend, m *semav1.SaveRequest, stream grpc.ServerStreamingServer[semav1.SaveResponse]) error {
 	return NewLocal(ServerConfig{NodeID: "n1", Backend: b}).handler.Save(m, stream)
 }

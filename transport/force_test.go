@@ -13,28 +13,28 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
 // forceNode is a backend that returns the next of its pages for each call.
 type forceNode struct {
 	fakenode.Node
-	received []transport.HoldsRequest
-	pages    []transport.HoldsPage
+	received []wire.HoldsRequest
+	pages    []wire.HoldsPage
 	errs     []error // the error of each call, by index; later calls succeed
 }
 
-func (f *forceNode) CountHolds(_ context.Context, req transport.HoldsRequest) (transport.HoldsPage, error) {
+func (f *forceNode) CountHolds(_ context.Context, req wire.HoldsRequest) (wire.HoldsPage, error) {
 	f.received = append(f.received, req)
 	i := len(f.received) - 1
 	if i < len(f.errs) && f.errs[i] != nil {
-		return transport.HoldsPage{}, f.errs[i]
+		return wire.HoldsPage{}, f.errs[i]
 	}
 	return f.pages[i], nil
 }
 
-func (f *forceNode) EndHolds(ctx context.Context, req transport.HoldsRequest) (transport.HoldsPage, error) {
+func (f *forceNode) EndHolds(ctx context.Context, req wire.HoldsRequest) (wire.HoldsPage, error) {
 	return f.CountHolds(ctx, req)
 }
 
@@ -72,7 +72,7 @@ func TestBulkReleaseFailsOnOldNodes(t *testing.T) {
 // returns false.
 func TestBulkReleaseRequestsEveryPage(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		pages := []transport.HoldsPage{{Holds: 5, Next: "jobs/5", More: true, UpTo: 9}, {Holds: 0, Next: "jobs/7", More: true, UpTo: 9, Unsure: true}, {Holds: 2, Next: "jobs/9", UpTo: 9}}
+		pages := []wire.HoldsPage{{Holds: 5, Next: "jobs/5", More: true, UpTo: 9}, {Holds: 0, Next: "jobs/7", More: true, UpTo: 9, Unsure: true}, {Holds: 2, Next: "jobs/9", UpTo: 9}}
 		f := &forceNode{pages: append(pages, append(pages, pages...)...)}
 		m := serveBackend(t, "n1", f, nil, nil)
 		c, err := client.New(client.Config{Endpoints: []string{m.addr}, DialOptions: []grpc.DialOption{grpc.WithContextDialer(dialer(t))}})
@@ -95,7 +95,7 @@ func TestBulkReleaseRequestsEveryPage(t *testing.T) {
 		if ended, err = c.ForceReleaseAll(testContext(t), holds, func(client.Ended) bool { return false }); err != nil || ended.Holds != 5 || len(f.received) != 7 {
 			t.Errorf("stopped after the first page: %+v, %v, %d calls", ended, err, len(f.received))
 		}
-		for i, want := range []transport.HoldsRequest{{}, {After: "jobs/5", UpTo: 9}, {After: "jobs/7", UpTo: 9}, {UpTo: 9}, {After: "jobs/5", UpTo: 9}, {After: "jobs/7", UpTo: 9}, {UpTo: 9}} {
+		for i, want := range []wire.HoldsRequest{{}, {After: "jobs/5", UpTo: 9}, {After: "jobs/7", UpTo: 9}, {UpTo: 9}, {After: "jobs/5", UpTo: 9}, {After: "jobs/7", UpTo: 9}, {UpTo: 9}} {
 			if want.Prefix = "jobs/"; f.received[i] != want {
 				t.Errorf("call %d was %+v, want %+v", i, f.received[i], want)
 			}

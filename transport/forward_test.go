@@ -16,8 +16,9 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -61,14 +62,14 @@ func TestFollowerForwardsEveryMethod(t *testing.T) {
 			},
 		}
 		for i, call := range calls {
-			if err := transport.ErrorFromStatus(call()); err != nil && !(i == 4 && errors.Is(err, sema.ErrNotHeld)) {
+			if err := wire.ErrorFromStatus(call()); err != nil && !(i == 4 && errors.Is(err, sema.ErrNotHeld)) {
 				t.Errorf("call %d: %v", i, err)
 			}
 		}
 		if received, forwarded := fmt.Sprint(follower.Requests()), fmt.Sprint(leader.Requests()); received != forwarded {
 			t.Errorf("the leader received\n%s\nwant\n%s", forwarded, received)
 		}
-		want := transport.AcquireRequest{Name: "a", Owner: "me", Timeout: 30 * time.Second, Retry: true,
+		want := wire.AcquireRequest{Name: "a", Owner: "me", Timeout: 30 * time.Second, Retry: true,
 			Attempt: sema.Attempt{Client: sema.ClientID(id16(7)), Seq: 3, LowestOpen: 2}}
 		if got := leader.Requests()[0]; got != want {
 			t.Errorf("the leader received %+v, want %+v", got, want)
@@ -89,10 +90,10 @@ func TestResponseHeaderNamesNodeAndLeader(t *testing.T) {
 			if _, err := tc.target.client.Acquire(testContext(t), acquireA(), grpc.Header(&header)); err != nil {
 				t.Fatal(err)
 			}
-			if got := header.Get(transport.NodeKey); len(got) != 1 || got[0] != "n1" {
+			if got := header.Get(wire.NodeKey); len(got) != 1 || got[0] != "n1" {
 				t.Errorf("call to %s: node header is %q, want n1", tc.target.id, got)
 			}
-			if got := header.Get(transport.LeaderKey); fmt.Sprint(got) != fmt.Sprint(tc.leader) {
+			if got := header.Get(wire.LeaderKey); fmt.Sprint(got) != fmt.Sprint(tc.leader) {
 				t.Errorf("call to %s: leader header is %q, want %q", tc.target.id, got, tc.leader)
 			}
 		}
@@ -107,7 +108,7 @@ func TestCallIsForwardedOnlyOnce(t *testing.T) {
 		two.follow("n1", one.addr) // each node considers the other the leader
 		_, err := one.client.Acquire(testContext(t), acquireA())
 		var notLeader *sema.NotLeaderError
-		if !errors.As(transport.ErrorFromStatus(err), &notLeader) || notLeader.Leader.ID != "n1" {
+		if !errors.As(wire.ErrorFromStatus(err), &notLeader) || notLeader.Leader.ID != "n1" {
 			t.Errorf("got %v, want the second node's NotLeaderError", err)
 		}
 		if a, b := len(one.Requests()), len(two.Requests()); a != 1 || b != 1 {
@@ -160,7 +161,7 @@ func TestLeaderErrorsAreRelayedUnchanged(t *testing.T) {
 			_, forwarded := follower.client.Acquire(testContext(t), acquireA())
 			sameText := row.sentinel == sema.ErrNotLeader || direct.Error() == forwarded.Error() // each node uses its own text for ErrNotLeader
 			if direct == nil || forwarded == nil || !sameText ||
-				!errors.Is(transport.ErrorFromStatus(forwarded), row.sentinel) {
+				!errors.Is(wire.ErrorFromStatus(forwarded), row.sentinel) {
 				t.Errorf("%v: got %v directly and %v through the follower", row.sentinel, direct, forwarded)
 			}
 		}
@@ -172,7 +173,7 @@ func TestForwardingFailuresReportOutcome(t *testing.T) {
 		follower := serve(t, "n2", newPeers(t))
 		follower.follow("n1", closedAddr(t))
 		_, err := follower.client.Acquire(testContext(t), acquireA())
-		if err := transport.ErrorFromStatus(err); !errors.Is(err, sema.ErrNotLeader) || errors.Is(err, sema.ErrOutcomeUnknown) {
+		if err := wire.ErrorFromStatus(err); !errors.Is(err, sema.ErrNotLeader) || errors.Is(err, sema.ErrOutcomeUnknown) {
 			t.Errorf("got %v, want ErrNotLeader", err)
 		}
 	})
@@ -186,7 +187,7 @@ func TestForwardingFailuresReportOutcome(t *testing.T) {
 			return ctx.Err()
 		})
 		_, err := follower.client.Acquire(testContext(t), acquireA())
-		if err := transport.ErrorFromStatus(err); !errors.Is(err, sema.ErrOutcomeUnknown) {
+		if err := wire.ErrorFromStatus(err); !errors.Is(err, sema.ErrOutcomeUnknown) {
 			t.Errorf("got %v, want ErrOutcomeUnknown", err)
 		}
 	})
@@ -196,7 +197,7 @@ func TestForwardingFailuresReportOutcome(t *testing.T) {
 		follower.follow("n1", leader.addr)
 		leader.Intercept(func(context.Context, any, func() error) error { return errors.New("internal error") })
 		_, err := follower.client.Acquire(testContext(t), acquireA())
-		if err := transport.ErrorFromStatus(err); !errors.Is(err, sema.ErrOutcomeUnknown) {
+		if err := wire.ErrorFromStatus(err); !errors.Is(err, sema.ErrOutcomeUnknown) {
 			t.Errorf("got %v, want ErrOutcomeUnknown", err)
 		}
 	})
@@ -206,7 +207,7 @@ func TestForwardingFailuresReportOutcome(t *testing.T) {
 		follower.follow("n1", "127.0.0.1:1")
 		_ = peers.Close()
 		_, err := follower.client.Acquire(testContext(t), acquireA())
-		if err := transport.ErrorFromStatus(err); !errors.Is(err, sema.ErrClosed) {
+		if err := wire.ErrorFromStatus(err); !errors.Is(err, sema.ErrClosed) {
 			t.Errorf("got %v, want ErrClosed", err)
 		}
 	})
@@ -222,7 +223,7 @@ func TestUnknownOutcomeIsNotForwarded(t *testing.T) {
 			return &sema.OutcomeUnknownError{Cause: &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: leader.addr}}}
 		})
 		_, err := deposed.client.Acquire(testContext(t), acquireA())
-		if !errors.Is(transport.ErrorFromStatus(err), sema.ErrOutcomeUnknown) || len(leader.Requests()) != 0 {
+		if !errors.Is(wire.ErrorFromStatus(err), sema.ErrOutcomeUnknown) || len(leader.Requests()) != 0 {
 			t.Errorf("got %v and %d requests at the new leader, want an unknown outcome and none", err, len(leader.Requests()))
 		}
 	})
@@ -234,7 +235,7 @@ func TestFollowerWithoutPeersReturnsLeaderHint(t *testing.T) {
 		follower.follow("n1", "10.0.0.1:7500")
 		_, err := follower.client.Acquire(testContext(t), acquireA())
 		var notLeader *sema.NotLeaderError
-		if !errors.As(transport.ErrorFromStatus(err), &notLeader) || notLeader.Leader.GRPCAddr != "clients.of.n1:1" {
+		if !errors.As(wire.ErrorFromStatus(err), &notLeader) || notLeader.Leader.GRPCAddr != "clients.of.n1:1" {
 			t.Errorf("got %v", err)
 		}
 	})
@@ -249,7 +250,7 @@ func TestSentDistinguishesUnsentCalls(t *testing.T) {
 			want  bool
 		}{{"succeeded", nil, true}, {"rejected by the node", sema.ErrOverloaded, true}, {"lost", fakenode.ErrLost, true}} {
 			node.Intercept(func(context.Context, any, func() error) error { return tc.error })
-			ctx, sent := transport.WatchSent(testContext(t))
+			ctx, sent := rpcclient.WatchSent(testContext(t))
 			_, _ = node.client.Release(ctx, &semav1.ReleaseRequest{Name: "a"})
 			if sent.Maybe() != tc.want {
 				t.Errorf("%s: sent is %v", tc.what, sent.Maybe())
@@ -257,7 +258,7 @@ func TestSentDistinguishesUnsentCalls(t *testing.T) {
 		}
 		node.kill()
 		testutil.Until(t, "the client notices the closed connection", func() bool { return node.conn.GetState() != connectivity.Ready })
-		ctx, sent := transport.WatchSent(testContext(t))
+		ctx, sent := rpcclient.WatchSent(testContext(t))
 		if _, err := node.client.Release(ctx, &semav1.ReleaseRequest{Name: "a"}); err == nil {
 			t.Fatal("a call to a stopped node succeeded")
 		}
@@ -287,7 +288,7 @@ func TestWaitIsForwardedOnlyOnce(t *testing.T) {
 		follow(two, one)
 		_, err := drain(testContext(t), one.client, &semav1.WaitRequest{Name: "a", Owner: "me", Timeout: durationpb.New(30 * time.Second),
 			Attempt: &semav1.Attempt{Client: id16(7), Seq: 3, LowestOpen: 2}})
-		if !errors.Is(transport.ErrorFromStatus(err), sema.ErrNotLeader) {
+		if !errors.Is(wire.ErrorFromStatus(err), sema.ErrNotLeader) {
 			t.Errorf("error %v", err)
 		}
 		if n := len(visited); n != 2 {

@@ -21,8 +21,10 @@ import (
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/network/connlimit"
 	"github.com/semanode/sema/internal/network/raftport"
+	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -79,7 +81,7 @@ func ports(t *testing.T) []port {
 }
 
 func expectNotFound(err error) error {
-	if errors.Is(transport.ErrorFromStatus(err), sema.ErrNotFound) {
+	if errors.Is(wire.ErrorFromStatus(err), sema.ErrNotFound) {
 		return nil
 	}
 	return fmt.Errorf("got %v, want ErrNotFound", err)
@@ -112,7 +114,7 @@ func (s *tlsServer) dial(t testing.TB, ca *pkitest.CA) (*grpc.ClientConn, semav1
 	t.Helper()
 	config := ca.Config(pkitest.AsClient)
 	config.ServerName = "127.0.0.1"
-	conn := dialGRPC(t, s.addr, grpc.WithTransportCredentials(credentials.NewTLS(config)), grpc.WithConnectParams(transport.ReconnectParams))
+	conn := dialGRPC(t, s.addr, grpc.WithTransportCredentials(credentials.NewTLS(config)), grpc.WithConnectParams(rpcclient.ReconnectParams))
 	return conn, semav1.NewSemaClient(conn)
 }
 

@@ -13,7 +13,9 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -38,19 +40,19 @@ type testNode struct {
 }
 
 // serve starts a node. If peers is not nil, it forwards calls to the leader.
-func serve(t testing.TB, id string, peers *transport.Peers) *testNode {
+func serve(t testing.TB, id string, peers *rpcclient.Peers) *testNode {
 	t.Helper()
 	return serveAwaiting(t, id, peers, nil)
 }
 
 // serveAwaiting starts a node whose calls wait for a leader.
-func serveAwaiting(t testing.TB, id string, peers *transport.Peers, leaders transport.Leaders) *testNode {
+func serveAwaiting(t testing.TB, id string, peers *rpcclient.Peers, leaders transport.Leaders) *testNode {
 	t.Helper()
 	return serveBackend(t, id, nil, peers, leaders)
 }
 
 // serveBackend starts a node with the given backend.
-func serveBackend(t testing.TB, id string, backend transport.Backend, peers *transport.Peers, leaders transport.Leaders) *testNode {
+func serveBackend(t testing.TB, id string, backend wire.Backend, peers *rpcclient.Peers, leaders transport.Leaders) *testNode {
 	t.Helper()
 	return serveWith(t, transport.ServerConfig{NodeID: id, Backend: backend, Peers: peers, Leaders: leaders})
 }
@@ -65,7 +67,7 @@ func serveWith(t testing.TB, cfg transport.ServerConfig) *testNode {
 	}
 	m.server = transport.NewServer(cfg)
 	m.kill = runServer(t, m.server, lis)
-	m.conn = dialGRPC(t, m.addr, transport.SentOption())
+	m.conn = dialGRPC(t, m.addr, rpcclient.SentOption())
 	m.client = semav1.NewSemaClient(m.conn)
 	return m
 }
@@ -94,8 +96,8 @@ func runGRPC(t testing.TB, server *grpc.Server) (addr string) {
 }
 
 // newPeers returns Peers that connect to the test's nodes.
-func newPeers(t testing.TB) *transport.Peers {
-	peers := transport.NewPeers(dialer(t))
+func newPeers(t testing.TB) *rpcclient.Peers {
+	peers := rpcclient.NewPeers(dialer(t))
 	t.Cleanup(func() { _ = peers.Close() })
 	return peers
 }

@@ -28,11 +28,13 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/internal/dispatch"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -66,7 +68,7 @@ var gatewayService = transport.HTTPServiceFunc(func(g *transport.Gateway) http.H
 		case semav1.Sema_Wait_FullMethodName:
 			m := new(semav1.WaitRequest)
 			read(m)
-			response, err = transport.ReceiveWait(c, ctx, m, func(*semav1.WaitResponse) error { return nil })
+			response, err = wire.ReceiveWait(c, ctx, m, func(*semav1.WaitResponse) error { return nil })
 		}
 		w.Header().Set("Status", strconv.Itoa(int(status.Code(err))))
 		if err == nil {
@@ -138,14 +140,14 @@ func (c *httpClient) acquire(name string) error {
 func TestOnePortServesHTTPAndGRPC(t *testing.T) {
 	t.Parallel()
 	for _, withTLS := range []bool{false, true} {
-		calls := transport.NewCalls()
+		calls := dispatch.NewCalls()
 		spans := tracetest.NewInMemoryExporter()
 		provider := sdktrace.NewTracerProvider(sdktrace.WithSyncer(spans))
 		g := serveSecured(t, withTLS, func(c *transport.ServerConfig) {
 			c.MaxConns = 10
 			c.HTTP = gatewayService
 			c.Calls = calls
-			c.Tracer = provider.Tracer(transport.TracerName)
+			c.Tracer = provider.Tracer(wire.TracerName)
 		})
 		var config *tls.Config
 		if withTLS {
@@ -215,7 +217,7 @@ func TestPermissionsApplyOverHTTP(t *testing.T) {
 			t.Error(err)
 		}
 		all := g.Requests()
-		if got, ok := all[len(all)-1].(transport.ListRequest); !ok || !slices.Equal(got.Within, []string{"public", "shipping/"}) {
+		if got, ok := all[len(all)-1].(sema.ListRequest); !ok || !slices.Equal(got.Within, []string{"public", "shipping/"}) {
 			t.Errorf("the list is not limited to what the caller may read: %+v", all[len(all)-1])
 		}
 		force := &semav1.ForceReleaseRequest{Name: hold.Name, Token: hold.Token}
@@ -307,7 +309,7 @@ func TestStalledConnectionsDoNotEvictHTTPWaits(t *testing.T) {
 // A wait over HTTP also reserves the memory of its connection.
 func TestWaitsOverHTTPTakeMoreMemory(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: gatewayService, Waits: transport.NewWaits("n1", 3*dispatch.ExclusiveWaitBytes)})
+		node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: gatewayService, Waits: dispatch.NewWaits("n1", 3*dispatch.ExclusiveWaitBytes)})
 		waits := waitContexts(&node.Node)
 		web := newHTTPClient(t, node.addr, nil)
 		if err := web.acquire("a"); err != nil {
@@ -367,7 +369,7 @@ func TestStopDrainsHTTPRequests(t *testing.T) {
 			switch req := req.(type) {
 			case fakenode.Wait:
 				waits <- struct{}{}
-			case transport.AcquireRequest:
+			case wire.AcquireRequest:
 				if req.Name == "slow" {
 					close(slow)
 					<-proceed

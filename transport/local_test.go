@@ -19,6 +19,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -143,7 +144,7 @@ func TestLocalRejectsInvalidRequests(t *testing.T) {
 			return drain(ctx, c, &semav1.WaitRequest{Name: "a", Owner: "me", Timeout: durationpb.New(time.Second)})
 		}},
 	} {
-		if got, err := x.call(ctx, local); !errors.Is(transport.ErrorFromStatus(err), sema.ErrInvalid) {
+		if got, err := x.call(ctx, local); !errors.Is(wire.ErrorFromStatus(err), sema.ErrInvalid) {
 			t.Errorf("%s: %v, %v, want ErrInvalid", x.method, got, err)
 		}
 	}
@@ -209,7 +210,7 @@ func TestLocalIgnoresCallerMetadata(t *testing.T) {
 		defer local.Stop()
 		callers := new(headerStream)
 		ctx := grpc.NewContextWithServerTransportStream(testContext(t), callers)
-		ctx = metadata.NewIncomingContext(ctx, metadata.Pairs(transport.ForwardedKey, "n9"))
+		ctx = metadata.NewIncomingContext(ctx, metadata.Pairs(wire.ForwardedKey, "n9"))
 		ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "for another service")
 		for _, x := range methodCalls() {
 			if _, err := x.call(ctx, local); err != nil {
@@ -219,7 +220,7 @@ func TestLocalIgnoresCallerMetadata(t *testing.T) {
 		if len(callers.set) != 0 {
 			t.Errorf("Local set the header %v on its caller's stream", callers.set)
 		}
-		if by := atLeader.Get(transport.ForwardedKey); len(by) != len(methodCalls()) || by[0] != "n2" || atLeader.Get("authorization") != nil {
+		if by := atLeader.Get(wire.ForwardedKey); len(by) != len(methodCalls()) || by[0] != "n2" || atLeader.Get("authorization") != nil {
 			t.Errorf("the leader received metadata %v: %d of %d calls marked as forwarded by %q", atLeader, len(by), len(methodCalls()), by)
 		}
 	})
@@ -360,7 +361,7 @@ func TestLocalStopEndsWaitingCalls(t *testing.T) {
 		synctest.Wait()
 		if m, err := late.Recv(); err == nil && m.GetInfo() == nil { // a queue position may precede the error
 			expectEnd(t, late, sema.ErrOutcomeUnknown)
-		} else if !errors.Is(transport.ErrorFromStatus(err), sema.ErrOutcomeUnknown) {
+		} else if !errors.Is(wire.ErrorFromStatus(err), sema.ErrOutcomeUnknown) {
 			t.Errorf("a wait after the stop: %v, %v", m, err)
 		}
 		local.Stop() // a second call does nothing

@@ -18,7 +18,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -71,14 +71,14 @@ type largestBackend struct{ cannedBackend }
 
 const largestBackendNames = 25
 
-func (*largestBackend) Get(_ context.Context, req transport.GetRequest) (transport.GetResult, error) {
-	return transport.GetResult{Info: largestInfo(req.Name, math.MaxUint64, sema.MaxPermits), Line: longestQueue(req.Line),
+func (*largestBackend) Get(_ context.Context, req sema.GetRequest) (sema.GetResult, error) {
+	return sema.GetResult{Info: largestInfo(req.Name, math.MaxUint64, sema.MaxPermits), Line: longestQueue(req.Line),
 		Holders: largestHolders(req.Name, req.HoldersAfter, req.Holders)}, nil
 }
 
 // List gives holders to every twelfth name and a queue to every eighth.
-func (*largestBackend) List(_ context.Context, req transport.ListRequest) (transport.ListResult, error) {
-	page := transport.ListResult{Lines: map[string][]sema.Ticket{}, Holders: map[string][]sema.Info{}}
+func (*largestBackend) List(_ context.Context, req sema.ListRequest) (sema.ListResult, error) {
+	page := sema.ListResult{Lines: map[string][]sema.Ticket{}, Holders: map[string][]sema.Info{}}
 	for i := range largestBackendNames {
 		name := longestName(i)
 		if name <= req.After {
@@ -95,11 +95,11 @@ func (*largestBackend) List(_ context.Context, req transport.ListRequest) (trans
 	return page, nil
 }
 
-func (*largestBackend) TouchAll(_ context.Context, req transport.TouchAllRequest) ([]transport.TouchOutcome, error) {
-	return slices.Repeat([]transport.TouchOutcome{{ExpiresAt: latestTime, Err: sema.ErrNotHeld}}, len(req.Holds)), nil
+func (*largestBackend) TouchAll(_ context.Context, req wire.TouchAllRequest) ([]wire.TouchOutcome, error) {
+	return slices.Repeat([]wire.TouchOutcome{{ExpiresAt: latestTime, Err: sema.ErrNotHeld}}, len(req.Holds)), nil
 }
 
-func (*largestBackend) ForceRelease(_ context.Context, req transport.ForceReleaseRequest) (sema.Info, error) {
+func (*largestBackend) ForceRelease(_ context.Context, req wire.ForceReleaseRequest) (sema.Info, error) {
 	return largestInfo(req.Name, req.Token, sema.MaxPermits), nil
 }
 
@@ -108,16 +108,16 @@ func TestLargestGetFitsInMessage(t *testing.T) {
 	testutil.SkipRace(t)
 	virtual(t, func(t *testing.T) {
 		node := serveBackend(t, "n1", new(largestBackend), nil, nil)
-		for _, line := range []uint32{0, transport.MaxPageSize} {
-			m, err := node.client.Get(t.Context(), &semav1.GetRequest{Name: longestName(0), Line: line, Holders: transport.MaxPageSize, HoldersAfter: 1 << 63}, clientLimit)
+		for _, line := range []uint32{0, sema.MaxPageSize} {
+			m, err := node.client.Get(t.Context(), &semav1.GetRequest{Name: longestName(0), Line: line, Holders: sema.MaxPageSize, HoldersAfter: 1 << 63}, clientLimit)
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := transport.GetResultFromWire(m)
+			got := wire.GetResultFromWire(m)
 			if !got.Truncated || len(got.Line) != int(line) || !slices.Equal(got.Holders, largestHolders(longestName(0), 1<<63, len(got.Holders))) {
 				t.Errorf("got %d of %d waiters and %d holders, truncated: %v", len(got.Line), line, len(got.Holders), got.Truncated)
 			}
-			if size := proto.Size(m); size < transport.MaxMessageBytes*99/100 {
+			if size := proto.Size(m); size < wire.MaxMessageBytes*99/100 {
 				t.Errorf("truncated to %d bytes, although more holders fit", size)
 			}
 		}
@@ -132,7 +132,7 @@ func TestLargestListIsComplete(t *testing.T) {
 	testutil.SkipRace(t)
 	virtual(t, func(t *testing.T) {
 		node := serveBackend(t, "n1", new(largestBackend), nil, nil)
-		for _, items := range []uint32{0, 100, transport.MaxPageSize} {
+		for _, items := range []uint32{0, 100, sema.MaxPageSize} {
 			req := &semav1.ListRequest{Line: items, Holders: items}
 			next := 0
 			for more := true; more; more = req.GetPageToken() != "" {
@@ -140,8 +140,8 @@ func TestLargestListIsComplete(t *testing.T) {
 				if err != nil || len(m.GetInfos()) == 0 {
 					t.Fatalf("%d items per name: got %d names: %v", items, len(m.GetInfos()), err)
 				}
-				lines := transport.LinesFromWire(m.GetLines())
-				holders := transport.HoldersFromWire(m.GetHolders())
+				lines := wire.LinesFromWire(m.GetLines())
+				holders := wire.HoldersFromWire(m.GetHolders())
 				for _, info := range m.GetInfos() {
 					name := info.GetName()
 					if name != longestName(next) {
@@ -173,7 +173,7 @@ func TestLargestUnpagedResponsesFitInMessage(t *testing.T) {
 	testutil.SkipRace(t)
 	virtual(t, func(t *testing.T) {
 		node := serveBackend(t, "n1", new(largestBackend), nil, nil)
-		holds := slices.Repeat([]*semav1.Hold{{Name: "a", Token: 1}}, transport.MaxTouches)
+		holds := slices.Repeat([]*semav1.Hold{{Name: "a", Token: 1}}, wire.MaxTouches)
 		if _, err := node.client.TouchAll(t.Context(), &semav1.TouchAllRequest{Holds: holds}, clientLimit); err != nil {
 			t.Errorf("TouchAll: %v", err)
 		}
@@ -193,7 +193,7 @@ func TestExchangeSplitsLargestResponses(t *testing.T) {
 		}
 		var req semav1.ExchangeRequest
 		for id := range testutil.Scale[uint64](15, 60) {
-			get := &semav1.GetRequest{Name: longestName(0), Line: uint32(id%3) * transport.MaxPageSize / 2}
+			get := &semav1.GetRequest{Name: longestName(0), Line: uint32(id%3) * sema.MaxPageSize / 2}
 			req.Calls = append(req.Calls, &semav1.Call{Id: id + 1, Request: &semav1.Call_Get{Get: get}})
 		}
 		if err := stream.Send(&req); err != nil {
@@ -213,20 +213,20 @@ func TestExchangeSplitsLargestResponses(t *testing.T) {
 func TestLargestWatchedSemaphoreFitsInHalfAMessage(t *testing.T) {
 	name := longestName(0)
 	s := sema.Semaphore{Name: name, Holders: largestHolders(name, 1<<63, fsm.MaxShown), Holding: math.MaxInt32, Line: longestQueue(fsm.MaxShown), Waiting: fsm.MaxWaiting}
-	if size := len(transport.AppendChange(nil, sema.Change{Semaphores: []sema.Semaphore{s}})); size > transport.MaxMessageBytes/2 {
+	if size := len(wire.AppendChange(nil, sema.Change{Semaphores: []sema.Semaphore{s}})); size > wire.MaxMessageBytes/2 {
 		t.Errorf("the largest semaphore takes %d bytes", size)
 	}
 }
 
 func TestErrorThatQuotesLargeInputIsShortened(t *testing.T) {
 	testutil.Slow(t)
-	input := "a" + strings.Repeat("é", transport.MaxMessageBytes/2)
+	input := "a" + strings.Repeat("é", wire.MaxMessageBytes/2)
 	for sentinel, err := range map[error]error{
 		sema.ErrInvalid: &sema.InvalidError{Field: "id", Value: input, Limit: "a node ID"},
 		sema.ErrDenied:  fmt.Errorf("%w: %s", sema.ErrDenied, input),
 	} {
-		sent := transport.ErrorToStatus(err)
-		if size := proto.Size(status.Convert(sent).Proto()); size > 16<<10 || !errors.Is(transport.ErrorFromStatus(sent), sentinel) {
+		sent := wire.ErrorToStatus(err)
+		if size := proto.Size(status.Convert(sent).Proto()); size > 16<<10 || !errors.Is(wire.ErrorFromStatus(sent), sentinel) {
 			t.Errorf("%v became a status of %d bytes with code %v", sentinel, size, status.Code(sent))
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -46,15 +47,15 @@ func roundTrip[M proto.Message](t interface{ Fatal(...any) }, m M) M {
 // queueBackend returns the queues that the test has generated.
 type queueBackend struct {
 	fakenode.Node
-	got  transport.GetResult
-	page transport.ListResult
+	got  sema.GetResult
+	page sema.ListResult
 }
 
-func (b *queueBackend) Get(context.Context, transport.GetRequest) (transport.GetResult, error) {
+func (b *queueBackend) Get(context.Context, sema.GetRequest) (sema.GetResult, error) {
 	return b.got, nil
 }
 
-func (b *queueBackend) List(context.Context, transport.ListRequest) (transport.ListResult, error) {
+func (b *queueBackend) List(context.Context, sema.ListRequest) (sema.ListResult, error) {
 	return b.page, nil
 }
 
@@ -63,9 +64,9 @@ func TestQueuesRoundTrip(t *testing.T) {
 	b := &queueBackend{}
 	local := transport.NewLocal(transport.ServerConfig{NodeID: "n1", Backend: b})
 	rapid.Check(t, func(t *rapid.T) {
-		b.got = transport.GetResult{Info: cannedInfo, Line: tickets.Draw(t, "line")}
+		b.got = sema.GetResult{Info: cannedInfo, Line: tickets.Draw(t, "line")}
 		b.got.Info.Waiting = int(rapid.Uint32().Draw(t, "waiting"))
-		b.page = transport.ListResult{}
+		b.page = sema.ListResult{}
 		for _, name := range rapid.SliceOfDistinct(rapid.String(), rapid.ID).Draw(t, "names") {
 			b.page.Infos = append(b.page.Infos, sema.Info{Name: name, Waiting: len(name)})
 			if line := tickets.Draw(t, "line"); line != nil {
@@ -80,7 +81,7 @@ func TestQueuesRoundTrip(t *testing.T) {
 			t.Fatal(err)
 		}
 		got = roundTrip(t, got)
-		if info, line := transport.InfoFromWire(got.GetInfo()), transport.LineFromWire(got.GetLine()); info != b.got.Info || !reflect.DeepEqual(line, b.got.Line) {
+		if info, line := wire.InfoFromWire(got.GetInfo()), wire.LineFromWire(got.GetLine()); info != b.got.Info || !reflect.DeepEqual(line, b.got.Line) {
 			t.Fatalf("%+v came back as %+v and %+v", b.got, info, line)
 		}
 		page, err := local.List(t.Context(), new(semav1.ListRequest))
@@ -93,10 +94,10 @@ func TestQueuesRoundTrip(t *testing.T) {
 				t.Fatalf("the queue of %q comes before that of %q", before, name)
 			}
 		}
-		if lines := transport.LinesFromWire(page.GetLines()); !reflect.DeepEqual(lines, b.page.Lines) {
+		if lines := wire.LinesFromWire(page.GetLines()); !reflect.DeepEqual(lines, b.page.Lines) {
 			t.Fatalf("%+v came back as %+v", b.page.Lines, lines)
 		}
-		for i, info := range transport.InfosFromWire(page.GetInfos()) {
+		for i, info := range wire.InfosFromWire(page.GetInfos()) {
 			if info != b.page.Infos[i] {
 				t.Fatalf("%+v came back as %+v", b.page.Infos[i], info)
 			}
@@ -105,13 +106,13 @@ func TestQueuesRoundTrip(t *testing.T) {
 }
 
 func TestMissingQueueFieldsAreZero(t *testing.T) {
-	if got := transport.LineFromWire([]*semav1.Ticket{nil, {}}); len(got) != 2 || got[0] != (sema.Ticket{}) || got[1] != got[0] {
+	if got := wire.LineFromWire([]*semav1.Ticket{nil, {}}); len(got) != 2 || got[0] != (sema.Ticket{}) || got[1] != got[0] {
 		t.Errorf("empty tickets became %+v", got)
 	}
-	if got := transport.LineFromWire(nil); got != nil {
+	if got := wire.LineFromWire(nil); got != nil {
 		t.Errorf("a nil queue became %+v", got)
 	}
-	if got := transport.LinesFromWire([]*semav1.Line{nil}); len(got) != 1 || got[""] != nil {
+	if got := wire.LinesFromWire([]*semav1.Line{nil}); len(got) != 1 || got[""] != nil {
 		t.Errorf("an empty queue became %+v", got)
 	}
 }
@@ -128,7 +129,7 @@ func TestGetAndListReportWaiters(t *testing.T) {
 			expectPosition(t, startWait(t, ctx, leader.client, waitForA(client+1, false)), uint32(client)+1, "me")
 		}
 		follower.follow("n1", leader.addr)
-		for _, tc := range []struct{ line, want int }{{0, 0}, {2, 2}, {transport.MaxPageSize, 3}} {
+		for _, tc := range []struct{ line, want int }{{0, 0}, {2, 2}, {sema.MaxPageSize, 3}} {
 			got, err := follower.client.Get(ctx, &semav1.GetRequest{Name: "a", Line: uint32(tc.line)})
 			if err != nil {
 				t.Fatal(err)
@@ -137,11 +138,11 @@ func TestGetAndListReportWaiters(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if a, b := transport.InfoFromWire(got.GetInfo()).Waiting, transport.InfosFromWire(page.GetInfos())[0].Waiting; a != 3 || b != 3 {
+			if a, b := wire.InfoFromWire(got.GetInfo()).Waiting, wire.InfosFromWire(page.GetInfos())[0].Waiting; a != 3 || b != 3 {
 				t.Errorf("Get reports %d waiters and List %d, want 3", a, b)
 			}
-			line := transport.LineFromWire(got.GetLine())
-			if len(line) != tc.want || !reflect.DeepEqual(transport.LinesFromWire(page.GetLines())["a"], line) {
+			line := wire.LineFromWire(got.GetLine())
+			if len(line) != tc.want || !reflect.DeepEqual(wire.LinesFromWire(page.GetLines())["a"], line) {
 				t.Fatalf("requested %d waiters, got %+v from Get and %v from List", tc.line, line, page.GetLines())
 			}
 			for i, ticket := range line {
@@ -160,22 +161,22 @@ func TestNumberOfListedWaitersIsLimited(t *testing.T) {
 		expectInvalid := func(what string, err error) {
 			t.Helper()
 			var invalid *sema.InvalidError
-			if !errors.As(transport.ErrorFromStatus(err), &invalid) || invalid.Field != "line" {
+			if !errors.As(wire.ErrorFromStatus(err), &invalid) || invalid.Field != "line" {
 				t.Errorf("%s: got %v, want an InvalidError for the field line", what, err)
 			}
 		}
-		for _, n := range []uint32{transport.MaxPageSize + 1, 1<<31 - 1, 1 << 31, math.MaxUint32} {
+		for _, n := range []uint32{sema.MaxPageSize + 1, 1<<31 - 1, 1 << 31, math.MaxUint32} {
 			_, err := node.client.Get(ctx, &semav1.GetRequest{Name: "a", Line: n})
 			expectInvalid("get", err)
 			_, err = node.client.List(ctx, &semav1.ListRequest{Line: n})
 			expectInvalid("list", err)
 		}
-		for _, n := range []int{-1, math.MinInt, transport.MaxPageSize + 1} {
-			expectInvalid("GetRequest.Validate", transport.GetRequest{Name: "a", Line: n}.Validate())
-			expectInvalid("ListRequest.Validate", transport.ListRequest{Line: n}.Validate())
+		for _, n := range []int{-1, math.MinInt, sema.MaxPageSize + 1} {
+			expectInvalid("GetRequest.Validate", sema.GetRequest{Name: "a", Line: n}.Validate())
+			expectInvalid("ListRequest.Validate", sema.ListRequest{Line: n}.Validate())
 		}
-		for _, n := range []int{0, 1, transport.MaxPageSize} {
-			if err := errors.Join(transport.GetRequest{Name: "a", Line: n}.Validate(), transport.ListRequest{Line: n}.Validate()); err != nil {
+		for _, n := range []int{0, 1, sema.MaxPageSize} {
+			if err := errors.Join(sema.GetRequest{Name: "a", Line: n}.Validate(), sema.ListRequest{Line: n}.Validate()); err != nil {
 				t.Errorf("%d: %v", n, err)
 			}
 		}

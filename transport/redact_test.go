@@ -10,8 +10,10 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/dispatch"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -39,7 +41,7 @@ func TestHolderIsRedactedWithoutReadPermission(t *testing.T) {
 			"wait": func(ctx context.Context, c semav1.SemaClient) (holder *semav1.Info) {
 				ctx, cancel := context.WithCancel(ctx)
 				defer cancel()
-				_, err := transport.ReceiveWait(c, ctx, wait(), func(m *semav1.WaitResponse) error {
+				_, err := wire.ReceiveWait(c, ctx, wait(), func(m *semav1.WaitResponse) error {
 					holder = m.GetHolder()
 					return context.Canceled
 				})
@@ -73,7 +75,7 @@ func TestHolderIsRedactedWithoutReadPermission(t *testing.T) {
 				leaderInfo := serveLeader(t, sharedLockNode{node})
 				g.Intercept(func(context.Context, any, func() error) error { return &sema.NotLeaderError{Leader: leaderInfo} })
 			}
-			held, err := node.Acquire(t.Context(), transport.AcquireRequest{Name: name, Owner: "the holder", Timeout: time.Minute})
+			held, err := node.Acquire(t.Context(), wire.AcquireRequest{Name: name, Owner: "the holder", Timeout: time.Minute})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -82,7 +84,7 @@ func TestHolderIsRedactedWithoutReadPermission(t *testing.T) {
 				wantToken := held.Token
 				if !reads {
 					g.reload(withoutRead)
-					wantOwner = transport.SomebodyElse
+					wantOwner = dispatch.SomebodyElse
 					wantToken = 0
 				}
 				for kind, call := range calls {
@@ -111,12 +113,12 @@ func withFence(info sema.Info) sema.Info {
 	return info
 }
 
-func (n sharedLockNode) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
+func (n sharedLockNode) Acquire(ctx context.Context, req wire.AcquireRequest) (sema.Info, error) {
 	info, err := n.Node.Acquire(ctx, req)
 	return withFence(info), err
 }
 
-func (n sharedLockNode) Wait(ctx context.Context, req transport.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
+func (n sharedLockNode) Wait(ctx context.Context, req wire.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
 	info, err := n.Node.Wait(ctx, req, func(p sema.Place) { p.Holder = withFence(p.Holder); onPosition(p) })
 	return withFence(info), err
 }
@@ -126,10 +128,10 @@ func (n sharedLockNode) Wait(ctx context.Context, req transport.AcquireRequest, 
 func TestForceReleaseRedactsOwnerWithoutReadPermission(t *testing.T) {
 	testutil.Slow(t)
 	virtual(t, func(t *testing.T) {
-		for rights, want := range map[string]string{"[read, force]": "the holder", "[force]": transport.SomebodyElse} {
+		for rights, want := range map[string]string{"[read, force]": "the holder", "[force]": dispatch.SomebodyElse} {
 			g := serveSecured(t, true, nil)
 			g.reload(strings.Replace(rules, "[read, force]", rights, 1))
-			held, err := g.Acquire(t.Context(), transport.AcquireRequest{Name: "x", Owner: "the holder", Timeout: time.Minute})
+			held, err := g.Acquire(t.Context(), wire.AcquireRequest{Name: "x", Owner: "the holder", Timeout: time.Minute})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/dispatch"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -20,7 +21,7 @@ func TestRevokeAtOlderLeaderReturnsUpgrading(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		follower := serveBackend(t, "n2", revokeFollower{new(cannedBackend), runGRPC(t, grpc.NewServer())}, newPeers(t), nil)
 		_, err := semav1.NewRevokerClient(follower.conn).Revoke(testContext(t), &semav1.RevokeRequest{Name: "a", Token: 1})
-		if err = transport.ErrorFromStatus(err); !errors.Is(err, sema.ErrUpgrading) || !strings.Contains(err.Error(), "n1") {
+		if err = wire.ErrorFromStatus(err); !errors.Is(err, sema.ErrUpgrading) || !strings.Contains(err.Error(), "n1") {
 			t.Errorf("got %v, want ErrUpgrading with the leader's ID", err)
 		}
 	})
@@ -32,14 +33,14 @@ type revokeFollower struct {
 	leader string
 }
 
-func (f revokeFollower) Revoke(context.Context, transport.RevokeRequest) (sema.Info, error) {
+func (f revokeFollower) Revoke(context.Context, wire.RevokeRequest) (sema.Info, error) {
 	return sema.Info{}, &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: f.leader}}
 }
 
 // The memory that is enough for a plain wait is not enough for a multi-lock.
 func TestWaitMemoryIncludesNames(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		node := serveWith(t, transport.ServerConfig{NodeID: "n1", Waits: transport.NewWaits("n1", dispatch.WaitBytes)})
+		node := serveWith(t, transport.ServerConfig{NodeID: "n1", Waits: dispatch.NewWaits("n1", dispatch.WaitBytes)})
 		holdA(t, node.client)
 		multi := waitForA(1, false)
 		multi.Timeout = nil

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -27,7 +28,7 @@ type saver struct {
 	ended  chan error    // receives the result of each backup
 }
 
-func (s *saver) Save(_ context.Context, req transport.SaveRequest, to io.Writer) (err error) {
+func (s *saver) Save(_ context.Context, req sema.SaveRequest, to io.Writer) (err error) {
 	defer func() { s.ended <- err }()
 	if err := s.record(req); err != nil {
 		return err
@@ -65,7 +66,7 @@ func TestSaveAbortsOnlyForStalledClient(t *testing.T) {
 		if err := transport.SaveOver(b, &semav1.SaveRequest{Stale: true}, slow); err != nil || !bytes.Equal(file.Bytes(), bytes.Join(b.pieces, nil)) {
 			t.Errorf("a slow client: %d bytes, %v", file.Len(), err)
 		}
-		if req := b.requests()[0]; req != (transport.SaveRequest{Stale: true}) {
+		if req := b.requests()[0]; req != (sema.SaveRequest{Stale: true}) {
 			t.Errorf("the backend received %+v", req)
 		}
 		<-b.ended
@@ -115,7 +116,7 @@ func TestSaveErrorsKeepIdentity(t *testing.T) {
 		if errors.Is(want, sema.ErrNotLeader) {
 			b.fail(&sema.NotLeaderError{})
 		}
-		err := transport.ErrorFromStatus(transport.SaveOver(b, &semav1.SaveRequest{}, unused))
+		err := wire.ErrorFromStatus(transport.SaveOver(b, &semav1.SaveRequest{}, unused))
 		if !errors.Is(err, want) {
 			t.Errorf("%v became %v", want, err)
 		}

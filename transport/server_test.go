@@ -15,7 +15,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -23,15 +23,15 @@ func TestOversizedMessageIsRejected(t *testing.T) {
 	testutil.Slow(t)
 	virtual(t, func(t *testing.T) {
 		node := serve(t, "n1", nil)
-		_, err := node.client.Get(testContext(t), &semav1.GetRequest{Name: strings.Repeat("x", transport.MaxMessageBytes)})
+		_, err := node.client.Get(testContext(t), &semav1.GetRequest{Name: strings.Repeat("x", wire.MaxMessageBytes)})
 		if status.Code(err) != codes.ResourceExhausted {
 			t.Errorf("got %v, want ResourceExhausted", err)
 		}
 		if n := len(node.Requests()); n != 0 {
 			t.Error("the request reached the backend")
 		}
-		_, err = node.client.Get(testContext(t), &semav1.GetRequest{Name: strings.Repeat("x", transport.MaxMessageBytes-100)})
-		if !errors.Is(transport.ErrorFromStatus(err), sema.ErrInvalid) || len(err.Error()) > 1000 {
+		_, err = node.client.Get(testContext(t), &semav1.GetRequest{Name: strings.Repeat("x", wire.MaxMessageBytes-100)})
+		if !errors.Is(wire.ErrorFromStatus(err), sema.ErrInvalid) || len(err.Error()) > 1000 {
 			t.Errorf("just below the limit: got %.2000v, want a short ErrInvalid", err)
 		}
 	})

@@ -7,7 +7,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // Health watches and calls that wait for a leader do not delay Stop. Otherwise every shutdown would
@@ -37,7 +37,7 @@ func TestStopDoesNotWaitForIdleCalls(t *testing.T) {
 		if ctx.Err() != nil {
 			t.Error("Stop took its whole grace period")
 		}
-		if err := transport.ErrorFromStatus(<-call); err == nil {
+		if err := wire.ErrorFromStatus(<-call); err == nil {
 			t.Error("a call without a leader succeeded")
 		}
 	})

@@ -19,19 +19,19 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
 // newStream returns a Stream that is closed when the test ends.
-func newStream(t testing.TB, conn *grpc.ClientConn) *transport.Stream {
-	s := transport.NewStream(conn)
+func newStream(t testing.TB, conn *grpc.ClientConn) *rpcclient.Stream {
+	s := rpcclient.NewStream(conn)
 	t.Cleanup(s.Close)
 	return s
 }
 
-func newAcquire(name string) *transport.Call {
-	return &transport.Call{Method: transport.MethodAcquire, Name: name, Owner: "me", Timeout: time.Minute}
+func newAcquire(name string) *wire.Call {
+	return &wire.Call{Method: wire.MethodAcquire, Name: name, Owner: "me", Timeout: time.Minute}
 }
 
 // messageCounter counts the messages that a connection sends.
@@ -229,14 +229,14 @@ func TestStreamRejectsUnencodableCalls(t *testing.T) {
 		odd.Method = 7
 		for _, tc := range []struct {
 			what string
-			call *transport.Call
+			call *wire.Call
 			want codes.Code
 		}{
 			{"a name of a megabyte", newAcquire(strings.Repeat("x", 2<<20)), codes.InvalidArgument},
-			{"a name that is not UTF-8", &transport.Call{Method: transport.MethodTouch, Name: "\xff"}, codes.InvalidArgument},
+			{"a name that is not UTF-8", &wire.Call{Method: wire.MethodTouch, Name: "\xff"}, codes.InvalidArgument},
 			{"a long owner", longOwner, codes.InvalidArgument},
 			{"another method", odd, codes.Unimplemented},
-			{"no method", new(transport.Call), codes.Unimplemented},
+			{"no method", new(wire.Call), codes.Unimplemented},
 		} {
 			if sent := s.Do(t.Context(), tc.call, testutil.Timeout, nil); sent || status.Code(tc.call.Err) != tc.want {
 				t.Errorf("%s: sent %v, %v", tc.what, sent, tc.call.Err)
@@ -246,7 +246,7 @@ func TestStreamRejectsUnencodableCalls(t *testing.T) {
 			t.Error("a stream was opened")
 		}
 		empty := newAcquire("") // can be encoded, but the node rejects it
-		if s.Do(t.Context(), empty, testutil.Timeout, nil); !errors.Is(transport.ErrorFromStatus(empty.Err), sema.ErrInvalid) {
+		if s.Do(t.Context(), empty, testutil.Timeout, nil); !errors.Is(wire.ErrorFromStatus(empty.Err), sema.ErrInvalid) {
 			t.Errorf("no name: %v", empty.Err)
 		}
 	})
@@ -315,7 +315,7 @@ func (s *scriptedServer) Exchange(stream grpc.BidiStreamingServer[semav1.Exchang
 	return s.exchange(stream)
 }
 
-func script(t testing.TB, exchange func(grpc.BidiStreamingServer[semav1.ExchangeRequest, semav1.ExchangeResponse]) error) *transport.Stream {
+func script(t testing.TB, exchange func(grpc.BidiStreamingServer[semav1.ExchangeRequest, semav1.ExchangeResponse]) error) *rpcclient.Stream {
 	t.Helper()
 	server := grpc.NewServer()
 	semav1.RegisterSemaServer(server, &scriptedServer{exchange: exchange})
@@ -410,7 +410,7 @@ func TestStreamCloseCancelsCalls(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		node := serve(t, "n1", nil)
 		arrived, ended := delaySlowCalls(&node.Node)
-		s := transport.NewStream(node.conn)
+		s := rpcclient.NewStream(node.conn)
 		var wg sync.WaitGroup
 		for range 10 {
 			wg.Go(func() {
@@ -436,7 +436,7 @@ func TestStreamCloseCancelsCalls(t *testing.T) {
 		for range 10 {
 			testutil.Receive(t, "the node to cancel the call", ended)
 		}
-		transport.NewStream(node.conn).Close() // a Stream that was never used
+		rpcclient.NewStream(node.conn).Close() // a Stream that was never used
 	})
 }
 
@@ -450,7 +450,7 @@ func TestStreamReportsPositionsOnCallersGoroutine(t *testing.T) {
 		}
 		s := newStream(t, node.conn)
 		c := newAcquire("a")
-		c.Method = transport.MethodWait
+		c.Method = wire.MethodWait
 		c.Positions = true
 		c.Attempt = sema.Attempt{Client: sema.ClientID(id16(9)), Seq: 1, LowestOpen: 1}
 		var positions []int
@@ -484,7 +484,7 @@ func TestStreamWaitWithoutPositionCallback(t *testing.T) {
 		holdA(t, node.client)
 		s := newStream(t, node.conn)
 		c := newAcquire("a")
-		c.Method = transport.MethodWait
+		c.Method = wire.MethodWait
 		c.Attempt = sema.Attempt{Client: sema.ClientID(id16(9)), Seq: 1, LowestOpen: 1}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan bool, 1)

@@ -90,7 +90,7 @@ func answerToWire(t testing.TB, id uint64, c *wire.Call) *semav1.Answer {
 		m.Response = &semav1.Answer_Release{Release: &semav1.ReleaseResponse{Released: c.Released}}
 	case wire.MethodGet:
 		got := &semav1.GetResponse{Info: info}
-		page := wire.ListResult{Lines: map[string][]sema.Ticket{"": c.Tickets}}
+		page := sema.ListResult{Lines: map[string][]sema.Ticket{"": c.Tickets}}
 		for _, ticket := range page.Lines[""] {
 			m := &semav1.Ticket{Position: uint32(ticket.Position), Owner: ticket.Owner, Names: uint32(ticket.Names)}
 			if ticket.Terms != (sema.Terms{}) {

@@ -21,7 +21,9 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -29,30 +31,30 @@ import (
 // startingNode is a Starter whose calls the test completes.
 type startingNode struct {
 	fakenode.Node
-	started   chan *transport.Started
-	abandoned chan *transport.Started
+	started   chan *wire.Started
+	abandoned chan *wire.Started
 }
 
 func newStarter() *startingNode {
-	return &startingNode{started: make(chan *transport.Started, 1000), abandoned: make(chan *transport.Started, 1000)}
+	return &startingNode{started: make(chan *wire.Started, 1000), abandoned: make(chan *wire.Started, 1000)}
 }
 
-func (s *startingNode) Start(call *transport.Started) bool {
+func (s *startingNode) Start(call *wire.Started) bool {
 	call.Handle = s
 	s.started <- call
 	return true
 }
 
-func (s *startingNode) Abandon(call *transport.Started) { s.abandoned <- call }
+func (s *startingNode) Abandon(call *wire.Started) { s.abandoned <- call }
 
 // next returns the next started call.
-func (s *startingNode) next(t testing.TB) *transport.Started {
+func (s *startingNode) next(t testing.TB) *wire.Started {
 	t.Helper()
 	return testutil.Receive(t, "a call to start", s.started)
 }
 
 // grant completes a started call with a granted lock.
-func grant(call *transport.Started) {
+func grant(call *wire.Started) {
 	call.Info = sema.Info{Status: sema.Acquired, Name: call.Name, Owner: call.Owner, Token: 7}
 	call.By.Answered()
 }
@@ -115,7 +117,7 @@ func (k *testExchange) expectError(id uint64, code codes.Code) {
 }
 
 // errorOfNext returns the error of the next response, which must belong to the given call.
-func (k *testExchange) errorOfNext(id uint64) error { return transport.ErrorFromStatus(k.failed(id)) }
+func (k *testExchange) errorOfNext(id uint64) error { return wire.ErrorFromStatus(k.failed(id)) }
 
 func (k *testExchange) failed(id uint64) error {
 	k.t.Helper()
@@ -127,7 +129,7 @@ func (k *testExchange) nextFailure() error {
 	k.t.Helper()
 	for {
 		if a := k.next(); a.GetWait().GetPosition() == 0 {
-			return transport.ErrorFromStatus(k.errorOf(a))
+			return wire.ErrorFromStatus(k.errorOf(a))
 		}
 	}
 }
@@ -175,7 +177,7 @@ func TestExchangeRespondsOutOfOrder(t *testing.T) {
 		k := openTestExchange(t, testContext(t), serveBackend(t, "n1", s, nil, nil).client)
 		k.send(acquireCall(1, "a"), acquireCall(2, "b"))
 		k.send(acquireCall(3, "c"))
-		started := []*transport.Started{s.next(t), s.next(t), s.next(t)}
+		started := []*wire.Started{s.next(t), s.next(t), s.next(t)}
 		for _, i := range []int{2, 0, 1} {
 			grant(started[i])
 			a := k.response(uint64(i) + 1)
@@ -196,7 +198,7 @@ func delaySlowCalls(node *fakenode.Node) (arrived chan struct{}, ended chan erro
 	arrived = make(chan struct{}, 1000)
 	ended = make(chan error, 1000)
 	node.Intercept(func(ctx context.Context, req any, apply func() error) error {
-		if req, ok := req.(transport.AcquireRequest); !ok || req.Name != "slow" {
+		if req, ok := req.(wire.AcquireRequest); !ok || req.Name != "slow" {
 			return apply()
 		}
 		arrived <- struct{}{}
@@ -412,7 +414,7 @@ type quickNode struct {
 	limit   int64
 }
 
-func (q *quickNode) Start(call *transport.Started) bool {
+func (q *quickNode) Start(call *wire.Started) bool {
 	if q.started.Add(1) == q.limit {
 		close(q.full)
 	}
@@ -420,7 +422,7 @@ func (q *quickNode) Start(call *transport.Started) bool {
 	return true
 }
 
-func (q *quickNode) Abandon(*transport.Started) {}
+func (q *quickNode) Abandon(*wire.Started) {}
 
 // fixedWindowClient returns a client whose flow-control windows do not grow.
 func fixedWindowClient(t testing.TB, m *testNode) semav1.SemaClient {
@@ -512,7 +514,7 @@ func TestExchangeLimitsOpenCalls(t *testing.T) {
 func TestExchangeLimitsListedWaiters(t *testing.T) {
 	testutil.Slow(t)
 	virtual(t, func(t *testing.T) {
-		const all = 4 * transport.MaxTickets / transport.MaxPageSize
+		const all = 4 * transport.MaxTickets / sema.MaxPageSize
 		m := serve(t, "n1", nil)
 		var open, most atomic.Int64
 		respond := make(chan struct{})
@@ -527,7 +529,7 @@ func TestExchangeLimitsListedWaiters(t *testing.T) {
 		k := openTestExchange(t, testContext(t), m.client)
 		req := new(semav1.ExchangeRequest)
 		for id := range uint64(all) {
-			req.Calls = append(req.Calls, &semav1.Call{Id: id, Request: &semav1.Call_Get{Get: &semav1.GetRequest{Name: "a", Line: transport.MaxPageSize}}})
+			req.Calls = append(req.Calls, &semav1.Call{Id: id, Request: &semav1.Call_Get{Get: &semav1.GetRequest{Name: "a", Line: sema.MaxPageSize}}})
 		}
 		k.send(req.GetCalls()...)
 		for range all {
@@ -538,7 +540,7 @@ func TestExchangeLimitsListedWaiters(t *testing.T) {
 				t.Fatalf("got %v, %v; want one response", m, err)
 			}
 		}
-		if n := most.Load(); n > transport.MaxTickets/transport.MaxPageSize {
+		if n := most.Load(); n > transport.MaxTickets/sema.MaxPageSize {
 			t.Errorf("%d calls were open at once", n)
 		}
 	})
@@ -550,7 +552,7 @@ type blockingWaitNode struct {
 	arrived chan struct{}
 }
 
-func (w *blockingWaitNode) Wait(ctx context.Context, _ transport.AcquireRequest, _ func(sema.Place)) (sema.Info, error) {
+func (w *blockingWaitNode) Wait(ctx context.Context, _ wire.AcquireRequest, _ func(sema.Place)) (sema.Info, error) {
 	w.arrived <- struct{}{}
 	<-ctx.Done()
 	return sema.Info{}, ctx.Err()
@@ -641,7 +643,7 @@ func TestExchangeAbandonsCallsOnDisconnect(t *testing.T) {
 		m := serveBackend(t, "n1", s, nil, nil)
 		ctx, cancel := context.WithCancel(testContext(t))
 		k := openTestExchange(t, ctx, m.client)
-		var started []*transport.Started
+		var started []*wire.Started
 		for id := range uint64(10) {
 			k.send(acquireCall(id, "a"))
 			started = append(started, s.next(t))
@@ -723,6 +725,6 @@ func TestExchangeEndsWaitsOnStop(t *testing.T) {
 func dialCurrent(t testing.TB, addr *atomic.Value) *grpc.ClientConn {
 	t.Helper()
 	dial := dialer(t)
-	return dialGRPC(t, "current", grpc.WithConnectParams(transport.ReconnectParams),
+	return dialGRPC(t, "current", grpc.WithConnectParams(rpcclient.ReconnectParams),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return dial(ctx, addr.Load().(string)) }))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/dispatch"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -24,13 +25,13 @@ type waitStartingNode struct {
 
 func newWaitStarter() waitStartingNode { return waitStartingNode{newStarter(), make(chan error, 1000)} }
 
-func (w waitStartingNode) StartWait(s *transport.Started) bool {
+func (w waitStartingNode) StartWait(s *wire.Started) bool {
 	s.Handle = new(sync.Once)
 	w.started <- s
 	return true
 }
 
-func (w waitStartingNode) EndWait(s *transport.Started, cause error) {
+func (w waitStartingNode) EndWait(s *wire.Started, cause error) {
 	s.Handle.(*sync.Once).Do(func() {
 		w.ended <- cause
 		s.Err = &sema.OutcomeUnknownError{Cause: cause}
@@ -43,7 +44,7 @@ func (w waitStartingNode) EndWait(s *transport.Started, cause error) {
 func TestExchangeWaitsWithoutAGoroutine(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		w := newWaitStarter()
-		waits := transport.NewWaits("n1", 2*dispatch.StartedBytes)
+		waits := dispatch.NewWaits("n1", 2*dispatch.StartedBytes)
 		node := serveWith(t, transport.ServerConfig{NodeID: "n1", Backend: w, Waits: waits})
 		k := openTestExchange(t, testContext(t), node.client)
 		k.send(waitCall(1, 1), waitCall(2, 2), waitCall(3, 3))
@@ -55,7 +56,7 @@ func TestExchangeWaitsWithoutAGoroutine(t *testing.T) {
 		if now, most := waits.Read(); now != 2 || most != 2 {
 			t.Errorf("got %d waiting calls with a limit of %d", now, most)
 		}
-		first.By.(transport.PlaceAsker).Placed(sema.Place{Position: 3, Holder: sema.Info{Status: sema.Acquired, Name: "a", Owner: "o", Token: 1}})
+		first.By.(wire.PlaceAsker).Placed(sema.Place{Position: 3, Holder: sema.Info{Status: sema.Acquired, Name: "a", Owner: "o", Token: 1}})
 		if a := k.response(1); a.GetWait().GetPosition() != 3 || a.GetWait().GetHolder().GetOwner() != "o" {
 			t.Errorf("got %v, want position 3", a)
 		}
@@ -143,7 +144,7 @@ func TestFollowerForwardsWaitsOnOneStream(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		const waits = 20
 		e := newFakeLeaders()
-		calls := transport.NewCalls()
+		calls := dispatch.NewCalls()
 		leader := serveWith(t, transport.ServerConfig{NodeID: "n1", Calls: calls, FromNodes: true})
 		follower := serveAwaiting(t, "n2", newPeers(t), e)
 		holdA(t, leader.client)

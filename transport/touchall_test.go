@@ -16,17 +16,17 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
 // touchNode returns the given outcomes from TouchAll.
 type touchNode struct {
 	fakenode.Node
-	outcomes []transport.TouchOutcome
+	outcomes []wire.TouchOutcome
 }
 
-func (n *touchNode) TouchAll(context.Context, transport.TouchAllRequest) ([]transport.TouchOutcome, error) {
+func (n *touchNode) TouchAll(context.Context, wire.TouchAllRequest) ([]wire.TouchOutcome, error) {
 	return n.outcomes, nil
 }
 
@@ -37,7 +37,7 @@ func TestTouchAllReturnsOutcomesInOrder(t *testing.T) {
 		follower := serve(t, "n2", newPeers(t))
 		follower.follow("n1", leader.addr)
 		ctx := testContext(t)
-		req := transport.TouchAllRequest{Attempt: sema.Attempt{Client: sema.ClientID(id16(7)), LowestOpen: 3}}
+		req := wire.TouchAllRequest{Attempt: sema.Attempt{Client: sema.ClientID(id16(7)), LowestOpen: 3}}
 		for i := range 300 {
 			m := acquireA()
 			m.Name = fmt.Sprint("n", i)
@@ -46,18 +46,18 @@ func TestTouchAllReturnsOutcomesInOrder(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			h := transport.HoldID{Name: m.Name, Token: held.GetInfo().GetToken()}
+			h := wire.HoldID{Name: m.Name, Token: held.GetInfo().GetToken()}
 			if i%3 == 0 {
 				h.Token += 1000 // not the holder's token
 			}
 			req.Holds = append(req.Holds, h)
 		}
 		for _, target := range []*testNode{leader, follower} {
-			resp, err := target.client.TouchAll(ctx, transport.TouchAllToWire(req))
+			resp, err := target.client.TouchAll(ctx, wire.TouchAllToWire(req))
 			if err != nil {
 				t.Fatalf("through %s: %v", target.id, err)
 			}
-			outcomes := transport.OutcomesFromWire(resp)
+			outcomes := wire.OutcomesFromWire(resp)
 			if len(outcomes) != len(req.Holds) {
 				t.Fatalf("through %s: got %d outcomes for %d renewals", target.id, len(outcomes), len(req.Holds))
 			}
@@ -85,7 +85,7 @@ func TestTouchOutcomeErrorsRoundTrip(t *testing.T) {
 		c := serveBackend(t, "n1", n, nil, nil).client
 		var want []error
 		add := func(err, comesBackAs error) {
-			n.outcomes = append(n.outcomes, transport.TouchOutcome{Err: err})
+			n.outcomes = append(n.outcomes, wire.TouchOutcome{Err: err})
 			want = append(want, comesBackAs)
 		}
 		add(nil, nil)
@@ -101,7 +101,7 @@ func TestTouchOutcomeErrorsRoundTrip(t *testing.T) {
 		if err != nil || len(resp.GetOutcomes()) != len(want) {
 			t.Fatalf("got %d outcomes, %v, want %d", len(resp.GetOutcomes()), err, len(want))
 		}
-		for i, got := range transport.OutcomesFromWire(resp) {
+		for i, got := range wire.OutcomesFromWire(resp) {
 			if !errors.Is(got.Err, want[i]) {
 				t.Errorf("%v came back as %v, want %v", n.outcomes[i].Err, got.Err, want[i])
 			}
@@ -121,7 +121,7 @@ func TestTouchOutcomeErrorsRoundTrip(t *testing.T) {
 
 func TestUnknownTouchCodeIsAnError(t *testing.T) {
 	m := &semav1.TouchAllResponse{Outcomes: []*semav1.TouchOutcome{{Error: 99}, {Error: -1}, nil}}
-	got := transport.OutcomesFromWire(m)
+	got := wire.OutcomesFromWire(m)
 	for i, number := range []string{"99", "-1"} {
 		if got[i].Err == nil || !strings.Contains(got[i].Err.Error(), number) {
 			t.Errorf("code %s became %v", number, got[i].Err)
@@ -135,7 +135,7 @@ func TestUnknownTouchCodeIsAnError(t *testing.T) {
 	if got[2].Err != nil || !got[2].ExpiresAt.IsZero() {
 		t.Errorf("an empty outcome became %+v", got[2])
 	}
-	if none := transport.OutcomesFromWire(nil); len(none) != 0 {
+	if none := wire.OutcomesFromWire(nil); len(none) != 0 {
 		t.Errorf("a nil response became %+v", none)
 	}
 }
@@ -166,8 +166,8 @@ func TestTouchAllRejectsInvalidRequests(t *testing.T) {
 			code  codes.Code
 			field string
 		}{
-			{"too many locks", manyHolds(transport.MaxTouches+1, 1), codes.InvalidArgument, "holds"},
-			{"too large a message", manyHolds(transport.MaxTouches, 20), codes.ResourceExhausted, ""},
+			{"too many locks", manyHolds(wire.MaxTouches+1, 1), codes.InvalidArgument, "holds"},
+			{"too large a message", manyHolds(wire.MaxTouches, 20), codes.ResourceExhausted, ""},
 			{"a lock without a name", manyHolds(1, 0), codes.InvalidArgument, "name"},
 			{"too long a name", manyHolds(2, sema.MaxNameBytes+1), codes.InvalidArgument, "name"},
 			{"a bad name among others", bad, codes.InvalidArgument, "name"},
@@ -177,7 +177,7 @@ func TestTouchAllRejectsInvalidRequests(t *testing.T) {
 			_, err := node.client.TouchAll(testContext(t), tc.m)
 			field := ""
 			var invalid *sema.InvalidError
-			if errors.As(transport.ErrorFromStatus(err), &invalid) {
+			if errors.As(wire.ErrorFromStatus(err), &invalid) {
 				field = invalid.Field
 			}
 			if status.Code(err) != tc.code || field != tc.field {
@@ -195,18 +195,18 @@ func TestLargestTouchAllFitsInMessage(t *testing.T) {
 	testutil.Slow(t)
 	testutil.SkipRace(t)
 	virtual(t, func(t *testing.T) {
-		n := &touchNode{outcomes: make([]transport.TouchOutcome, transport.MaxTouches)}
+		n := &touchNode{outcomes: make([]wire.TouchOutcome, wire.MaxTouches)}
 		for i := range n.outcomes {
 			n.outcomes[i].ExpiresAt = cannedTime.Add(time.Duration(i))
 		}
 		leader := serveBackend(t, "n1", n, nil, nil)
 		follower := serve(t, "n2", newPeers(t))
 		follower.follow("n1", leader.addr)
-		resp, err := follower.client.TouchAll(testContext(t), manyHolds(transport.MaxTouches, 8))
+		resp, err := follower.client.TouchAll(testContext(t), manyHolds(wire.MaxTouches, 8))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := transport.OutcomesFromWire(resp); !reflect.DeepEqual(got, n.outcomes) {
+		if got := wire.OutcomesFromWire(resp); !reflect.DeepEqual(got, n.outcomes) {
 			t.Error("the outcomes differ from the backend's")
 		}
 	})

@@ -15,7 +15,6 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -74,7 +73,7 @@ func TestUnknownLockOptionIsRejected(t *testing.T) {
 						"multiplexed Wait":    exchange(&semav1.Call{Request: &semav1.Call_Wait{Wait: waitWith(terms)}}),
 					} {
 						var invalid *sema.InvalidError
-						if status.Code(err) != codes.InvalidArgument || !errors.As(transport.ErrorFromStatus(err), &invalid) ||
+						if status.Code(err) != codes.InvalidArgument || !errors.As(wire.ErrorFromStatus(err), &invalid) ||
 							invalid.Field != field || invalid.Value != fmt.Sprint("unknown field ", number) {
 							t.Errorf("%s at %s, %s in %s: got %v, want an InvalidError for field %d", method, node.id, kind, field, err, number)
 						}

@@ -18,6 +18,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/network/clientport"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -49,13 +50,13 @@ func TestUnreadPagesAreLimited(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		g := serveSecured(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
 		for i := range 10 {
-			if _, err := g.Acquire(t.Context(), transport.AcquireRequest{Name: fmt.Sprint("shipping/", i), Owner: strings.Repeat("o", 250), Timeout: time.Minute}); err != nil {
+			if _, err := g.Acquire(t.Context(), wire.AcquireRequest{Name: fmt.Sprint("shipping/", i), Owner: strings.Repeat("o", 250), Timeout: time.Minute}); err != nil {
 				t.Fatal(err)
 			}
 		}
 		built := func() (n int) {
 			for _, req := range g.Requests() {
-				if _, ok := req.(transport.ListRequest); ok {
+				if _, ok := req.(sema.ListRequest); ok {
 					n++
 				}
 			}
@@ -134,8 +135,8 @@ func TestLargeWaitRequestIsRejected(t *testing.T) {
 		g := serveSecured(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
 		m := &semav1.WaitRequest{Name: "shipping/1", Owner: "o", Timeout: durationpb.New(time.Minute), Attempt: &semav1.Attempt{Client: bytes.Repeat([]byte{7}, 16), Seq: 1}}
 		m.Timeout.ProtoReflect().SetUnknown(protowire.AppendBytes(protowire.AppendTag(nil, 1000, protowire.BytesType), make([]byte, 100<<10)))
-		_, err := transport.ReceiveWait(g.client(shipping), testContext(t), m, func(*semav1.WaitResponse) error { return nil })
-		if !errors.Is(transport.ErrorFromStatus(err), sema.ErrInvalid) {
+		_, err := wire.ReceiveWait(g.client(shipping), testContext(t), m, func(*semav1.WaitResponse) error { return nil })
+		if !errors.Is(wire.ErrorFromStatus(err), sema.ErrInvalid) {
 			t.Errorf("got %v, want ErrInvalid", err)
 		}
 	})

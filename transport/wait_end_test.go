@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // stopInTime stops a node, and fails the test if that takes the whole grace period.
@@ -176,7 +176,7 @@ func TestWaitDeadlineReachesBackendAsTimeout(t *testing.T) {
 			for err == nil {
 				_, err = stream.Recv()
 			}
-			if status.Code(err) != codes.DeadlineExceeded && !errors.Is(transport.ErrorFromStatus(err), sema.ErrOutcomeUnknown) {
+			if status.Code(err) != codes.DeadlineExceeded && !errors.Is(wire.ErrorFromStatus(err), sema.ErrOutcomeUnknown) {
 				t.Errorf("through %s: the client got %v", target.id, err)
 			}
 			backend := <-atLeader
@@ -196,7 +196,7 @@ type positionNode struct {
 	ends   chan error // receives the context error of each wait
 }
 
-func (k *positionNode) Wait(ctx context.Context, _ transport.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
+func (k *positionNode) Wait(ctx context.Context, _ wire.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
 	k.report(ctx, onPosition)
 	<-ctx.Done()
 	k.ends <- ctx.Err()

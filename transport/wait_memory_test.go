@@ -26,7 +26,7 @@ func retriedWait(id uint64, client byte) *semav1.Call {
 // another wait ends.
 func TestWaitsAreRejectedAtMemoryLimit(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		waits := transport.NewWaits("n1", 4*dispatch.WaitBytes)
+		waits := dispatch.NewWaits("n1", 4*dispatch.WaitBytes)
 		node := serveWith(t, transport.ServerConfig{NodeID: "n1", Waits: waits})
 		ctx := testContext(t)
 		holdA(t, node.client)
@@ -71,7 +71,7 @@ func TestForwardedWaitsTakeMoreMemory(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		leader := serve(t, "n1", nil)
 		holdA(t, leader.client)
-		waits := transport.NewWaits("n2", 2*dispatch.WaitBytes+dispatch.ForwardedBytes)
+		waits := dispatch.NewWaits("n2", 2*dispatch.WaitBytes+dispatch.ForwardedBytes)
 		follower := serveWith(t, transport.ServerConfig{NodeID: "n2", Peers: newPeers(t), Waits: waits})
 		follower.follow("n1", leader.addr)
 		k := openTestExchange(t, testContext(t), follower.client)
@@ -94,7 +94,7 @@ func TestForwardedWaitsTakeMoreMemory(t *testing.T) {
 // A waiter that a full leader sends to another node comes back through that node.
 func TestFullLeaderAcceptsForwardedRetry(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		leader := serveWith(t, transport.ServerConfig{NodeID: "n1", FromNodes: true, Waits: transport.NewWaits("n1", 8*dispatch.WaitBytes)})
+		leader := serveWith(t, transport.ServerConfig{NodeID: "n1", FromNodes: true, Waits: dispatch.NewWaits("n1", 8*dispatch.WaitBytes)})
 		holdA(t, leader.client)
 		direct := openTestExchange(t, testContext(t), leader.client)
 		for id := uint64(1); id <= 10; id++ {

@@ -18,7 +18,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -85,7 +85,7 @@ func expectGrant(t testing.TB, stream waitStream, owner string) *semav1.Info {
 func expectEnd(t testing.TB, stream waitStream, want error) {
 	t.Helper()
 	m, err := stream.Recv()
-	if !errors.Is(transport.ErrorFromStatus(err), want) {
+	if !errors.Is(wire.ErrorFromStatus(err), want) {
 		t.Fatalf("ended with %v, %v, want %v", m, err, want)
 	}
 }
@@ -154,7 +154,7 @@ func TestWaitReachesBackendUnchanged(t *testing.T) {
 		m.Attempt.LowestOpen = 5
 		m.Attempt.Retry = true
 		expectGrant(t, startWait(t, testContext(t), node.client, m), "owner 9")
-		want := fakenode.Wait{AcquireRequest: transport.AcquireRequest{Name: "a", Owner: "owner 9", Timeout: 30 * time.Second, Retry: true, Positions: true,
+		want := fakenode.Wait{AcquireRequest: wire.AcquireRequest{Name: "a", Owner: "owner 9", Timeout: 30 * time.Second, Retry: true, Positions: true,
 			Attempt: sema.Attempt{Client: sema.ClientID(id16(9)), Seq: 7, LowestOpen: 5}}}
 		if got := node.Requests(); len(got) != 1 || got[0] != want {
 			t.Errorf("the backend received %+v, want %+v", got, want)

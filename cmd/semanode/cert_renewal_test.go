@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
 )
 
 // certDir is a directory with a CA.
@@ -143,11 +143,11 @@ func TestGatewayCertificateCannotJoin(t *testing.T) {
 	p, _ := startGateway(t, nil, loopback.FreeAddr(), "--listen-tls-cert", d.path("a.pem"), "--listen-tls-key", d.path("a-key.pem"))
 	p.waitForStderr("can join a cluster")
 	d.cert("gateway a --keep").mustSucceed(t)
-	if d.load("a").VerifyHostname(transport.NodeName) == nil {
+	if d.load("a").VerifyHostname(identity.NodeName) == nil {
 		t.Error("the certificate inherited the node name")
 	}
-	d.cert("gateway a --force --host " + transport.NodeName).mustSucceed(t)
-	if transport.CheckNode(d.load("a")) == nil {
+	d.cert("gateway a --force --host " + identity.NodeName).mustSucceed(t)
+	if identity.CheckNode(d.load("a")) == nil {
 		t.Error("--host turned the certificate into a node's")
 	}
 }
@@ -167,14 +167,14 @@ func TestCertNodeReplacesOtherRolesOnlyWithForce(t *testing.T) {
 		}
 
 		expectContains(t, d.cert("node a --force").stderr, warning)
-		must(t, transport.CheckNode(d.load("a")))
+		must(t, identity.CheckNode(d.load("a")))
 
 		for _, command := range []string{"node a --force", kind + " a --force", kind + " a --keep"} {
 			if r := d.cert(command); r.code != exitOK || strings.Contains(r.stderr, warning) {
 				t.Errorf("cert %s: got %+v, want success without the warning", command, r)
 			}
 		}
-		if transport.CheckNode(d.load("a")) == nil {
+		if identity.CheckNode(d.load("a")) == nil {
 			t.Errorf("cert %s --force left a node certificate", kind)
 		}
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport"
 )
 
 func TestConflictExitCode(t *testing.T) {
@@ -70,11 +69,11 @@ func TestConflictExitCodeNeedsRefusal(t *testing.T) {
 		}
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
 			switch req := req.(type) {
-			case transport.AcquireRequest:
+			case wire.AcquireRequest:
 				if tc.refusal != nil {
 					return tc.refusal
 				}
-			case transport.ReleaseRequest:
+			case wire.ReleaseRequest:
 				if tc.holderLeaves {
 					defer node.End(req.Name)
 				}
@@ -99,7 +98,7 @@ type deadlockedNode struct{ *fakenode.Node }
 var crossedLocks = sema.Deadlock{Waiters: []sema.DeadlockWaiter{
 	{Owner: "x", Holds: []string{"a"}, WaitingFor: "b"}, {Owner: "y", Holds: []string{"b", "c"}, WaitingFor: "a"}}}
 
-func (n deadlockedNode) Wait(ctx context.Context, req transport.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
+func (n deadlockedNode) Wait(ctx context.Context, req wire.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
 	return n.Node.Wait(ctx, req, func(p sema.Place) {
 		p.Deadlock = &crossedLocks
 		onPosition(p)

@@ -11,9 +11,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/accessmode"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // hidden has a bidirectional override, a zero-width space, a filler that %q does not escape, and a tag character
@@ -105,11 +107,11 @@ func TestOutputEscapesInvisibleCharacters(t *testing.T) {
 // hiddenStatus is a node whose status has hidden characters in every string.
 type hiddenStatus struct{ fakenode.Node }
 
-func (*hiddenStatus) Status(context.Context, transport.StatusRequest) (transport.ClusterStatus, error) {
-	return transport.ClusterStatus{ClusterID: "c" + hidden, Nodes: []transport.NodeStatus{
+func (*hiddenStatus) Status(context.Context, wire.StatusRequest) (sema.ClusterStatus, error) {
+	return sema.ClusterStatus{ClusterID: "c" + hidden, Nodes: []sema.NodeStatus{
 		{ID: "n1" + hidden, RaftAddr: "r" + hidden, GRPCAddr: "g" + hidden, Leader: true, State: "leader" + hidden,
-			Access: "a" + hidden, Room: transport.Room{Least: 1, LeastOf: "n1" + hidden}},
-		{ID: "n2" + hidden, State: "follower", Access: transport.AccessOpen}, // causes a warning that names both nodes
+			Access: "a" + hidden, Room: sema.Room{Least: 1, LeastOf: "n1" + hidden}},
+		{ID: "n2" + hidden, State: "follower", Access: accessmode.Open}, // causes a warning that names both nodes
 		{ID: "n3", State: "unreachable", Err: "dial: no route" + hidden},
 	}}, nil
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/fewsyncs"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -95,7 +96,7 @@ func (c *nodes) client() *client.Client {
 }
 
 // status returns the cluster status from the first node that responds.
-func (c *nodes) status(cl *client.Client) transport.ClusterStatus {
+func (c *nodes) status(cl *client.Client) sema.ClusterStatus {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), testutil.Timeout)
 	defer cancel()
@@ -192,7 +193,7 @@ func newClient(t testing.TB, endpoints ...string) *client.Client {
 func localID(i int) string { return "n" + strconv.Itoa(i+1) }
 
 // leaderOf returns the leader with the highest term, or nil.
-func leaderOf(st transport.ClusterStatus) (leader *transport.NodeStatus) {
+func leaderOf(st sema.ClusterStatus) (leader *sema.NodeStatus) {
 	for i, n := range st.Nodes {
 		if n.Leader && (leader == nil || n.Term > leader.Term) {
 			leader = &st.Nodes[i]
@@ -263,7 +264,7 @@ func serveFake(t *testing.T, addr string) (node *fakenode.Node, c *client.Client
 }
 
 // serveBackend serves a backend at addr until stop is called or the test ends.
-func serveBackend(t *testing.T, addr string, backend transport.Backend) (endpoint string, stop func()) {
+func serveBackend(t *testing.T, addr string, backend wire.Backend) (endpoint string, stop func()) {
 	t.Helper()
 	lis, err := net.Listen("tcp", addr)
 	must(t, err)

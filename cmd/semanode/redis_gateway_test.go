@@ -20,10 +20,10 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
 )
 
 // redisConn is a minimal Redis client.
@@ -105,7 +105,7 @@ func TestRedisClientAndLockExcludeEachOther(t *testing.T) {
 	lock := start(t, "lock", "job", "--endpoints", endpoints, "--wait", "1h", "--ttl", "1h", "--", "sh", "-c", "echo running; exec cat")
 	c := newClient(t, endpoints)
 	testutil.Until(t, "lock waits in the queue", func() bool {
-		got, err := c.Line(t.Context(), transport.GetRequest{Name: "job", Line: 1})
+		got, err := c.Line(t.Context(), sema.GetRequest{Name: "job", Line: 1})
 		return err == nil && len(got.Line) == 1
 	})
 	gateway.stop() // the lock outlives the gateway

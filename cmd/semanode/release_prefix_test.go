@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // manyLocks is a fake node with 100 locks. Each EndHolds call releases ten.
@@ -21,20 +21,20 @@ type manyLocks struct {
 	onEnd func(left uint64) // called before each response
 }
 
-func (n *manyLocks) CountHolds(context.Context, transport.HoldsRequest) (transport.HoldsPage, error) {
+func (n *manyLocks) CountHolds(context.Context, wire.HoldsRequest) (wire.HoldsPage, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return transport.HoldsPage{Holds: n.left, UpTo: 100}, nil
+	return wire.HoldsPage{Holds: n.left, UpTo: 100}, nil
 }
 
-func (n *manyLocks) EndHolds(context.Context, transport.HoldsRequest) (transport.HoldsPage, error) {
+func (n *manyLocks) EndHolds(context.Context, wire.HoldsRequest) (wire.HoldsPage, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.left -= min(n.left, 10)
 	if n.onEnd != nil {
 		n.onEnd(n.left)
 	}
-	return transport.HoldsPage{Holds: 10, Next: "jobs/x", More: n.left > 0, UpTo: 100}, nil
+	return wire.HoldsPage{Holds: 10, Next: "jobs/x", More: n.left > 0, UpTo: 100}, nil
 }
 
 func (n *manyLocks) remain() uint64 {

@@ -19,7 +19,6 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
 )
 
 // restore restores a backup into the data directory of each node, and starts the nodes.
@@ -127,7 +126,7 @@ func TestSnapshotRecoversFromQuorumLoss(t *testing.T) {
 	expectContains(t, semanode(t, "snapshot", "save", file, "--data-dir", filepath.Join(c.dir, "n3")).mustSucceed(t), "(directory)", "50")
 	fresh := newNodes(t, 3).restore(file)
 	fc := fresh.client()
-	page, err := fc.List(testContext(t), transport.ListRequest{Limit: transport.MaxPageSize})
+	page, err := fc.List(testContext(t), sema.ListRequest{Limit: sema.MaxPageSize})
 	if err != nil || len(page.Infos) != len(held) {
 		t.Fatalf("%d of %d locks were restored: %v", len(page.Infos), len(held), err)
 	}

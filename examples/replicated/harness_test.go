@@ -29,7 +29,6 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
 )
 
 // clockVariable makes the test binary run as a replica. Its value is realClock, or the time after epoch
@@ -357,7 +356,7 @@ func (all replicas) remove(r *replica) {
 }
 
 // status returns the replica's own view of its node.
-func (r *replica) status() (status transport.NodeStatus) {
+func (r *replica) status() (status sema.NodeStatus) {
 	r.t.Helper()
 	testutil.Eventually(r.t, r.id+" reports its status", func() error {
 		return replicas{r}.admin(func(ctx context.Context, c *client.Client) error {

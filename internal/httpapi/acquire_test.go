@@ -13,7 +13,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // inBubble runs a test in virtual time.
@@ -147,7 +147,7 @@ func TestDisconnectBeforeResponseUndoesUnkeyedGrant(t *testing.T) {
 			ctx, disconnect := context.WithCancel(h.t.Context())
 			h.node.Intercept(func(_ context.Context, req any, apply func() error) error {
 				err := apply()
-				if _, releases := req.(transport.ReleaseRequest); !releases {
+				if _, releases := req.(wire.ReleaseRequest); !releases {
 					disconnect()
 				}
 				return err
@@ -239,7 +239,7 @@ func TestEachIdentityUsesTwoClientIDs(t *testing.T) {
 			for _, req := range h.node.Requests() {
 				var a sema.Attempt
 				switch req := req.(type) {
-				case transport.AcquireRequest:
+				case wire.AcquireRequest:
 					a = req.Attempt
 				case fakenode.Wait:
 					a = req.Attempt
@@ -294,7 +294,7 @@ func TestNumberedAttempts(t *testing.T) {
 		clients := map[sema.ClientID]bool{}
 		for _, req := range h.node.Requests() {
 			switch req := req.(type) {
-			case transport.AcquireRequest:
+			case wire.AcquireRequest:
 				clients[req.Attempt.Client] = true
 			case fakenode.Wait:
 				clients[req.Attempt.Client] = true
@@ -314,7 +314,7 @@ func TestNumberedAttemptReportsItsClientID(t *testing.T) {
 			h.caller = fmt.Sprint("identity ", i)
 			got := h.want(status, "POST", "/v1/acquire", body).header.Get("Sema-Client-Id")
 			requests := h.node.Requests()
-			want := requests[len(requests)-1].(transport.AcquireRequest).Attempt.Client
+			want := requests[len(requests)-1].(wire.AcquireRequest).Attempt.Client
 			if got != hex.EncodeToString(want[:]) {
 				t.Errorf("status %d: got the client ID %q, want %x", status, got, want[:])
 			}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // stubBackend grants every request immediately.
@@ -21,15 +21,15 @@ type stubBackend struct {
 
 func (*stubBackend) Identity() string { return "" }
 
-func (b *stubBackend) Acquire(context.Context, transport.AcquireRequest) (sema.Info, error) {
+func (b *stubBackend) Acquire(context.Context, wire.AcquireRequest) (sema.Info, error) {
 	return b.lock, nil
 }
 
-func (b *stubBackend) Touch(context.Context, transport.TouchRequest) (sema.Info, error) {
+func (b *stubBackend) Touch(context.Context, wire.TouchRequest) (sema.Info, error) {
 	return b.lock, nil
 }
 
-func (*stubBackend) Release(context.Context, transport.ReleaseRequest) (bool, error) {
+func (*stubBackend) Release(context.Context, wire.ReleaseRequest) (bool, error) {
 	return true, nil
 }
 

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport"
 )
 
 // numberedLocks lists n locks whose names are the numbers from 1, in pages of 10.
@@ -19,7 +18,7 @@ type numberedLocks struct {
 	reads *int
 }
 
-func (b numberedLocks) List(_ context.Context, req transport.ListRequest) (page transport.ListResult, err error) {
+func (b numberedLocks) List(_ context.Context, req sema.ListRequest) (page sema.ListResult, err error) {
 	*b.reads++
 	after, _ := strconv.Atoi(req.After) // 0 for the first page
 	for i := after + 1; i <= min(after+10, b.n); i++ {
@@ -48,7 +47,7 @@ func TestListSearchIsBoundedAndResumes(t *testing.T) {
 func TestListSearchMatchesNamesAndOwners(t *testing.T) {
 	t.Parallel()
 	var page pageJSON
-	page.addMatches(transport.ListResult{
+	page.addMatches(sema.ListResult{
 		Infos:        []sema.Info{{Name: "a/Bob"}, {Name: "held", Token: 1}, {Name: "other"}, {Name: "queued"}, {Name: "reserved"}},
 		Holders:      map[string][]sema.Info{"held": {{Owner: "alice"}, {Owner: "bob"}}},
 		Lines:        map[string][]sema.Ticket{"queued": {{Owner: "bob"}}},
@@ -65,7 +64,7 @@ func TestListSearchMatchesNamesAndOwners(t *testing.T) {
 
 func TestListSearchContinuesAfterFullPage(t *testing.T) {
 	t.Parallel()
-	var read transport.ListResult
+	var read sema.ListResult
 	for i := range 101 {
 		read.Infos = append(read.Infos, sema.Info{Name: fmt.Sprintf("job/%03d", i)})
 	}

@@ -9,15 +9,14 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport"
 )
 
 // lockWithoutTTL reports every name as held without a TTL.
 type lockWithoutTTL struct{ Backend }
 
-func (lockWithoutTTL) Get(_ context.Context, req transport.GetRequest) (transport.GetResult, error) {
+func (lockWithoutTTL) Get(_ context.Context, req sema.GetRequest) (sema.GetResult, error) {
 	left := time.Duration(math.MaxInt64)
-	return transport.GetResult{Info: sema.Info{Name: req.Name, Owner: "ann", Token: 1, CreatedAt: time.Unix(1, 0)}, ExpiresIn: &left}, nil
+	return sema.GetResult{Info: sema.Info{Name: req.Name, Owner: "ann", Token: 1, CreatedAt: time.Unix(1, 0)}, ExpiresIn: &left}, nil
 }
 
 func TestGetMarksLockWithoutTTL(t *testing.T) {
@@ -37,8 +36,8 @@ func TestReadsAreNeverStale(t *testing.T) {
 		before := len(h.node.Requests())
 		h.want(200, "GET", path, "")
 		req := h.node.Requests()[before]
-		get, _ := req.(transport.GetRequest)
-		if list, _ := req.(transport.ListRequest); get.Stale || list.Stale {
+		get, _ := req.(sema.GetRequest)
+		if list, _ := req.(sema.ListRequest); get.Stale || list.Stale {
 			t.Errorf("%s read the node's local state", path)
 		}
 	}

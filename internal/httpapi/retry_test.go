@@ -16,7 +16,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 const (
@@ -42,7 +42,7 @@ func (h *harness) start(body string) <-chan reply {
 
 // holds reports whether owner holds lock "a".
 func (h *harness) holds(owner string) bool {
-	got, err := h.node.Get(h.t.Context(), transport.GetRequest{Name: "a", Holders: maxHolders})
+	got, err := h.node.Get(h.t.Context(), sema.GetRequest{Name: "a", Holders: maxHolders})
 	return err == nil && mayHold(got, owner)
 }
 
@@ -73,14 +73,14 @@ func (h *harness) loseLeader() {
 }
 
 // waitFunc replaces the Wait method of a backend.
-type waitFunc func(context.Context, transport.AcquireRequest, func(sema.Place)) (sema.Info, error)
+type waitFunc func(context.Context, wire.AcquireRequest, func(sema.Place)) (sema.Info, error)
 
 type waitBackend struct {
 	fakeBackend
 	wait waitFunc
 }
 
-func (b waitBackend) Wait(ctx context.Context, req transport.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
+func (b waitBackend) Wait(ctx context.Context, req wire.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
 	return b.wait(ctx, req, onPlace)
 }
 
@@ -91,7 +91,7 @@ func (h *harness) replaceWait(wait waitFunc) {
 // interruptWaits makes waits end with an unknown outcome when the returned function is called, as at a leader change.
 func (h *harness) interruptWaits() (interrupt func()) {
 	var current atomic.Pointer[context.CancelFunc]
-	h.replaceWait(func(ctx context.Context, req transport.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
+	h.replaceWait(func(ctx context.Context, req wire.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		current.Store(&cancel)
@@ -113,7 +113,7 @@ func TestGrantAtTheEndOfAWait(t *testing.T) {
 		}
 		token := h.want(200, "POST", "/v1/acquire", holder).str("token")
 		var once sync.Once
-		h.replaceWait(func(ctx context.Context, req transport.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
+		h.replaceWait(func(ctx context.Context, req wire.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
 			if _, ok := ctx.Deadline(); ok && len(h.node.Line("a")) == 0 && !h.holds("me") {
 				h.t.Error("the wait has a deadline, at which a leader would revoke the grant")
 			}
@@ -132,7 +132,7 @@ func TestRejectedTextAttemptIsFinal(t *testing.T) {
 	inBubbles(t, []string{"", `, "wait": "1s"`}, func(h *harness, wait string) {
 		const body = `{"name": "a", "owner": "me", "attempt": "x"`
 		h.want(200, "POST", "/v1/acquire", `{"name": "a", "owner": "holder", "timeout": "1h"}`)
-		h.replaceWait(func(ctx context.Context, req transport.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
+		h.replaceWait(func(ctx context.Context, req wire.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
 			info, err := h.node.Wait(ctx, req, onPlace)
 			if info.Status == sema.OwnedBySomeoneElse { // as a leader does
 				return sema.Info{}, sema.ErrAttemptFinished
@@ -173,7 +173,7 @@ func TestTextAttemptReclaimsAnExpiredLock(t *testing.T) {
 func TestAttemptsOfCallersGoThroughTheLog(t *testing.T) {
 	inBubbles(t, []string{"", textAttempt, numberedAttempt}, func(h *harness, attempt string) {
 		h.want(200, "POST", "/v1/acquire", `{"name": "a"`+attempt+`}`)
-		if req := h.node.Requests()[0].(transport.AcquireRequest); req.Retry != (attempt != "") {
+		if req := h.node.Requests()[0].(wire.AcquireRequest); req.Retry != (attempt != "") {
 			h.t.Errorf("Retry is %v", req.Retry)
 		}
 	})
@@ -185,7 +185,7 @@ func TestAcquireSurvivesALostResponse(t *testing.T) {
 		if r := h.want(200, "POST", "/v1/acquire", `{"name": "a"`+options+`}`); r.str("token") != "1" {
 			h.t.Errorf("got %s, want the first grant", r.text)
 		}
-		retry, ok := h.node.Requests()[1].(transport.AcquireRequest)
+		retry, ok := h.node.Requests()[1].(wire.AcquireRequest)
 		if !ok {
 			retry = h.node.Requests()[1].(fakenode.Wait).AcquireRequest
 		}
@@ -198,7 +198,7 @@ func TestAcquireSurvivesALostResponse(t *testing.T) {
 func TestAcquireWithoutAttemptIsUndoneIfItsOutcomeStaysUnknown(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		h.node.Intercept(func(_ context.Context, req any, apply func() error) error {
-			if _, ok := req.(transport.AcquireRequest); ok {
+			if _, ok := req.(wire.AcquireRequest); ok {
 				return errors.Join(apply(), fakenode.ErrLost)
 			}
 			return apply()
@@ -216,7 +216,7 @@ func TestFailedUndoLeavesTheOutcomeUnknown(t *testing.T) {
 		t.Run(undoErr.Error(), func(t *testing.T) {
 			inBubble(t, Config{}, func(h *harness) {
 				h.node.Intercept(func(_ context.Context, req any, apply func() error) error {
-					if _, ok := req.(transport.AcquireRequest); ok {
+					if _, ok := req.(wire.AcquireRequest); ok {
 						return errors.Join(apply(), fakenode.ErrLost)
 					}
 					return undoErr
@@ -229,7 +229,7 @@ func TestFailedUndoLeavesTheOutcomeUnknown(t *testing.T) {
 
 func TestLongWaitIsRenewed(t *testing.T) {
 	inBubbles(t, []string{"", textAttempt}, func(h *harness, attempt string) {
-		h.replaceWait(func(ctx context.Context, req transport.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
+		h.replaceWait(func(ctx context.Context, req wire.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
 			defer time.Sleep(20 * time.Second) // the grant is delayed
 			return h.node.Wait(ctx, req, onPlace)
 		})
@@ -397,7 +397,7 @@ func TestNumberedWaitIsQueuedIfItsNodeBecomesFull(t *testing.T) {
 	inBubbles(t, options, func(h *harness, options string) {
 		h.want(200, "POST", "/v1/acquire", `{"name": "a", "owner": "holder", "timeout": "1h"}`)
 		tries := 0
-		h.replaceWait(func(ctx context.Context, req transport.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
+		h.replaceWait(func(ctx context.Context, req wire.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
 			if _, ok := ctx.Deadline(); ok {
 				h.t.Error("the wait has a deadline, at which a leader would drop the waiter")
 			}
@@ -449,7 +449,7 @@ func TestTextWaitAtAFullNodeIsDecidedByTheLog(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		const holder, late = `{"name": "a", "attempt": "holder", "wait": "1s"}`, `{"name": "a", "attempt": "late"`
 		token := h.want(200, "POST", "/v1/acquire", holder).str("token")
-		h.replaceWait(func(context.Context, transport.AcquireRequest, func(sema.Place)) (sema.Info, error) {
+		h.replaceWait(func(context.Context, wire.AcquireRequest, func(sema.Place)) (sema.Info, error) {
 			return sema.Info{}, &sema.FullError{Of: "memory for waiters"}
 		})
 		h.want(200, "POST", "/v1/acquire", holder)
@@ -472,7 +472,7 @@ func TestFailedUndoAfterADisconnectIsAnUnknownOutcome(t *testing.T) {
 
 func TestWaitEndsIfTheLeaderIsLostAfterTheGrant(t *testing.T) {
 	inBubbles(t, []string{textAttempt, numberedAttempt + `, "retry": true`}, func(h *harness, options string) {
-		h.replaceWait(func(ctx context.Context, req transport.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
+		h.replaceWait(func(ctx context.Context, req wire.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
 			defer h.loseLeader()
 			return h.node.Wait(ctx, req, onPlace)
 		})

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // contains fails the test unless the response has all of the given texts.
@@ -102,7 +102,7 @@ func TestUnkeyedWaitIsUndoneIfItsRenewalIsCutOff(t *testing.T) {
 		time.Sleep(time.Minute)
 		renewals := 0
 		h.node.Intercept(func(_ context.Context, req any, apply func() error) error {
-			if _, ok := req.(transport.TouchRequest); ok {
+			if _, ok := req.(wire.TouchRequest); ok {
 				renewals++
 				time.Sleep(time.Second)
 			}

@@ -189,8 +189,8 @@ func (restricted) Swap(context.Context, wire.SwapRequest) (wire.SwapResult, erro
 	return wire.SwapResult{}, sema.ErrDenied
 }
 
-func (r restricted) Status(context.Context, wire.StatusRequest) (wire.ClusterStatus, error) {
-	return wire.ClusterStatus{Nodes: []wire.NodeStatus{{}, {Leader: r.leader}}}, nil
+func (r restricted) Status(context.Context, wire.StatusRequest) (sema.ClusterStatus, error) {
+	return sema.ClusterStatus{Nodes: []sema.NodeStatus{{}, {Leader: r.leader}}}, nil
 }
 
 func TestReady(t *testing.T) {

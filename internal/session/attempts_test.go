@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/session"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 func TestClientIDsDiffer(t *testing.T) {
@@ -40,7 +40,7 @@ func TestFullWindowStartsANewIdentity(t *testing.T) {
 	}
 	identities := map[sema.ClientID]uint64{} // highest Seq
 	for _, req := range node.Requests() {
-		if req, ok := req.(transport.AcquireRequest); ok {
+		if req, ok := req.(wire.AcquireRequest); ok {
 			if err := req.Validate(); err != nil {
 				t.Fatalf("%+v: %v", req.Attempt, err)
 			}
@@ -62,11 +62,11 @@ func TestFullWindowStartsANewIdentity(t *testing.T) {
 	for _, req := range node.Requests()[before:] {
 		var attempt sema.Attempt
 		switch req := req.(type) {
-		case transport.AcquireRequest:
+		case wire.AcquireRequest:
 			attempt = req.Attempt
-		case transport.TouchRequest:
+		case wire.TouchRequest:
 			attempt = req.Attempt
-		case transport.ReleaseRequest:
+		case wire.ReleaseRequest:
 			attempt = req.Attempt
 			if attempt.LowestOpen != sema.MaxOpenAttempts+1 {
 				t.Errorf("LowestOpen = %d after the last attempt was closed", attempt.LowestOpen)
@@ -84,7 +84,7 @@ func TestIdleIdentitiesAreReused(t *testing.T) {
 	backend := &blockingBackend{long: make(chan string), clients: map[sema.ClientID]bool{}}
 	s := session.New(backend, id)
 	wait := func(name string) {
-		req := transport.AcquireRequest{Name: name, Owner: "me", Timeout: timeout}
+		req := wire.AcquireRequest{Name: name, Owner: "me", Timeout: timeout}
 		if _, err := s.Obtain(t.Context(), session.ObtainRequest{Wait: true, AcquireRequest: req}); err != nil {
 			t.Error(err)
 		}
@@ -112,7 +112,7 @@ type blockingBackend struct {
 	clients map[sema.ClientID]bool
 }
 
-func (l *blockingBackend) Wait(_ context.Context, req transport.AcquireRequest, _ func(sema.Place)) (sema.Info, error) {
+func (l *blockingBackend) Wait(_ context.Context, req wire.AcquireRequest, _ func(sema.Place)) (sema.Info, error) {
 	l.mu.Lock()
 	l.clients[req.Attempt.Client] = true
 	l.mu.Unlock()
@@ -135,7 +135,7 @@ func TestConcurrentUse(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		count++
-		acquire, ok := req.(transport.AcquireRequest)
+		acquire, ok := req.(wire.AcquireRequest)
 		if !ok {
 			if err := apply(); err != nil || count%5 != 0 {
 				return err
@@ -209,10 +209,10 @@ func BenchmarkAcquireRelease(b *testing.B) {
 // instantBackend grants every acquire immediately.
 type instantBackend struct{ session.Backend }
 
-func (instantBackend) Acquire(_ context.Context, req transport.AcquireRequest) (sema.Info, error) {
+func (instantBackend) Acquire(_ context.Context, req wire.AcquireRequest) (sema.Info, error) {
 	return sema.Info{Status: sema.Acquired, Name: req.Name, Token: req.Attempt.Seq}, nil
 }
 
-func (instantBackend) Release(context.Context, transport.ReleaseRequest) (bool, error) {
+func (instantBackend) Release(context.Context, wire.ReleaseRequest) (bool, error) {
 	return true, nil
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/session"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // waitRequest is a waiting acquire of the semaphore "a".
-var waitRequest = session.ObtainRequest{AcquireRequest: transport.AcquireRequest{Name: "a", Owner: "me", Timeout: timeout}, Wait: true}
+var waitRequest = session.ObtainRequest{AcquireRequest: wire.AcquireRequest{Name: "a", Owner: "me", Timeout: timeout}, Wait: true}
 
 // outcome is the result of an Obtain.
 type outcome struct {
@@ -75,7 +75,7 @@ func expectNoOpenAttempts(t *testing.T, node *fakenode.Node, s *session.Session)
 	note := func(a sema.Attempt) { next[a.Client] = max(next[a.Client], a.Seq+1) }
 	for _, req := range node.Requests() {
 		switch req := req.(type) {
-		case transport.AcquireRequest:
+		case wire.AcquireRequest:
 			note(req.Attempt)
 		case fakenode.Wait:
 			note(req.Attempt)
@@ -84,7 +84,7 @@ func expectNoOpenAttempts(t *testing.T, node *fakenode.Node, s *session.Session)
 	node.Intercept(nil)
 	_ = s.Release(t.Context(), "unused")
 	requests := node.Requests()
-	plain := requests[len(requests)-1].(transport.ReleaseRequest).Attempt
+	plain := requests[len(requests)-1].(wire.ReleaseRequest).Attempt
 	for what, a := range map[string]sema.Attempt{"waits": s.Ack(), "does not wait": plain} {
 		if want := max(1, next[a.Client]); a.LowestOpen != want {
 			t.Errorf("client ID that %s: LowestOpen = %d, want %d", what, a.LowestOpen, want)
@@ -160,7 +160,7 @@ func TestSlowGrantIsRenewed(t *testing.T) {
 		done := obtain(t.Context(), s, waitRequest)
 		time.Sleep(time.Hour)
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
-			if _, touch := req.(transport.TouchRequest); touch {
+			if _, touch := req.(wire.TouchRequest); touch {
 				time.Sleep(3 * time.Second) // a slow response
 			}
 			return apply()
@@ -186,7 +186,7 @@ func TestObtainWaitsAgainAfterALostGrant(t *testing.T) {
 		done := obtain(t.Context(), s, waitRequest)
 		time.Sleep(time.Hour)
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
-			if _, touch := req.(transport.TouchRequest); touch {
+			if _, touch := req.(wire.TouchRequest); touch {
 				node.End("a")
 			}
 			return apply()
@@ -223,9 +223,9 @@ func TestSlowGrantIsReleasedIfRenewalFails(t *testing.T) {
 				time.Sleep(time.Hour)
 				node.Intercept(func(_ context.Context, req any, apply func() error) error {
 					switch req := req.(type) {
-					case transport.TouchRequest:
+					case wire.TouchRequest:
 						return tc.touch
-					case transport.ReleaseRequest:
+					case wire.ReleaseRequest:
 						if req.Token == 0 && tc.release != nil {
 							return tc.release
 						}
@@ -259,7 +259,7 @@ func TestCancelDuringRenewalReleasesGrant(t *testing.T) {
 		done := obtain(ctx, s, waitRequest)
 		time.Sleep(time.Hour)
 		node.Intercept(func(ctx context.Context, req any, apply func() error) error {
-			if _, touch := req.(transport.TouchRequest); touch {
+			if _, touch := req.(wire.TouchRequest); touch {
 				giveUp()
 				<-ctx.Done()
 			}
@@ -285,7 +285,7 @@ func TestCancelAfterTheGrantWasLost(t *testing.T) {
 		done := obtain(ctx, s, waitRequest)
 		time.Sleep(time.Hour)
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
-			if _, touch := req.(transport.TouchRequest); touch {
+			if _, touch := req.(wire.TouchRequest); touch {
 				node.End("a")
 				giveUp()
 			}
@@ -320,7 +320,7 @@ func TestObtainWithoutWaitReturnsHeldError(t *testing.T) {
 func TestInvalidWaitsAreNotSent(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
-	_, obtained := s.Obtain(t.Context(), session.ObtainRequest{AcquireRequest: transport.AcquireRequest{Name: "\n"}, Wait: true})
+	_, obtained := s.Obtain(t.Context(), session.ObtainRequest{AcquireRequest: wire.AcquireRequest{Name: "\n"}, Wait: true})
 	_, waited := s.AcquireWait(t.Context(), "a", "me", time.Millisecond, nil)
 	for _, err := range []error{obtained, waited} {
 		if !errors.Is(err, sema.ErrInvalid) {

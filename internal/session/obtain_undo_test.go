@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/session"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // These tests check that a failed wait leaves neither a waiter nor a lock behind.
@@ -65,10 +65,10 @@ func TestDeadlineErrorNamesTheHolder(t *testing.T) {
 			return apply()
 		}
 	}
-	isGet := func(req any) bool { _, is := req.(transport.GetRequest); return is }
+	isGet := func(req any) bool { _, is := req.(sema.GetRequest); return is }
 	isAcquire := func(req any) bool {
 		_, waits := req.(fakenode.Wait)
-		_, acquires := req.(transport.AcquireRequest)
+		_, acquires := req.(wire.AcquireRequest)
 		return waits || acquires
 	}
 	silent := func(ctx context.Context) error {
@@ -133,7 +133,7 @@ func TestDeadlineErrorNamesTheHolder(t *testing.T) {
 // lossyNode loses the response to every wait.
 type lossyNode struct{ *fakenode.Node }
 
-func (n lossyNode) Wait(ctx context.Context, req transport.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
+func (n lossyNode) Wait(ctx context.Context, req wire.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
 	_, err := n.Node.Wait(ctx, req, onPosition)
 	return sema.Info{}, errors.Join(fakenode.ErrLost, err)
 }
@@ -213,7 +213,7 @@ func TestFailedUndoIsOutcomeUnknown(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				done := obtain(ctx, s, waitRequest)
 				node.Intercept(func(ctx context.Context, req any, apply func() error) error {
-					if r, ok := req.(transport.ReleaseRequest); ok && r.Token == 0 {
+					if r, ok := req.(wire.ReleaseRequest); ok && r.Token == 0 {
 						return tc.release(ctx)
 					}
 					return apply()
@@ -253,7 +253,7 @@ type scriptedNode struct {
 	received []sema.Attempt
 }
 
-func (n *scriptedNode) next(req transport.AcquireRequest) (info sema.Info, scripted bool) {
+func (n *scriptedNode) next(req wire.AcquireRequest) (info sema.Info, scripted bool) {
 	n.received = append(n.received, req.Attempt)
 	if len(n.statuses) == 0 {
 		return sema.Info{}, false
@@ -263,14 +263,14 @@ func (n *scriptedNode) next(req transport.AcquireRequest) (info sema.Info, scrip
 	return info, true
 }
 
-func (n *scriptedNode) Wait(ctx context.Context, req transport.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
+func (n *scriptedNode) Wait(ctx context.Context, req wire.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
 	if info, ok := n.next(req); ok {
 		return info, nil
 	}
 	return n.Node.Wait(ctx, req, onPosition)
 }
 
-func (n *scriptedNode) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
+func (n *scriptedNode) Acquire(ctx context.Context, req wire.AcquireRequest) (sema.Info, error) {
 	if info, ok := n.next(req); ok {
 		return info, nil
 	}
@@ -366,7 +366,7 @@ func TestWaitsUseSeparateIdentities(t *testing.T) {
 				if err := req.ValidateWait(); err != nil || req.Attempt.Client == id {
 					t.Fatalf("attempt %+v: %v", req.Attempt, err)
 				}
-			case transport.AcquireRequest:
+			case wire.AcquireRequest:
 				if req.Attempt != (sema.Attempt{Client: id, Seq: 1, LowestOpen: 1}) {
 					t.Errorf("non-waiting acquire has attempt %+v, want the first of the main client ID", req.Attempt)
 				}
@@ -397,7 +397,7 @@ func TestRandomFailuresLeaveNothingBehind(t *testing.T) {
 					return random.IntN(n)
 				}
 				node.Intercept(func(_ context.Context, req any, apply func() error) error {
-					_, undo := req.(transport.ReleaseRequest)
+					_, undo := req.(wire.ReleaseRequest)
 					switch roll := draw(6); {
 					case roll == 0 && !undo:
 						return fakenode.ErrLost

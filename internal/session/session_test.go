@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/session"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 const timeout = 30 * time.Second
@@ -23,7 +23,7 @@ func describe(requests []any) []string {
 	var lines []string
 	for _, req := range requests {
 		switch req := req.(type) {
-		case transport.AcquireRequest:
+		case wire.AcquireRequest:
 			retry := ""
 			if req.Retry {
 				retry = " again"
@@ -31,11 +31,11 @@ func describe(requests []any) []string {
 			lines = append(lines, fmt.Sprintf("acquire %s seq %d open %d%s", req.Name, req.Attempt.Seq, req.Attempt.LowestOpen, retry))
 		case fakenode.Wait:
 			lines = append(lines, fmt.Sprintf("wait %s seq %d open %d", req.Name, req.Attempt.Seq, req.Attempt.LowestOpen))
-		case transport.TouchRequest:
+		case wire.TouchRequest:
 			lines = append(lines, fmt.Sprintf("touch %s token %d open %d", req.Name, req.Token, req.Attempt.LowestOpen))
-		case transport.ReleaseRequest:
+		case wire.ReleaseRequest:
 			lines = append(lines, fmt.Sprintf("release %s token %d seq %d open %d", req.Name, req.Token, req.Attempt.Seq, req.Attempt.LowestOpen))
-		case transport.GetRequest:
+		case sema.GetRequest:
 			lines = append(lines, "get "+req.Name)
 		}
 	}
@@ -177,7 +177,7 @@ func TestFailedRenewalKeepsNewerLock(t *testing.T) {
 	node.End("a")
 	node.Intercept(func(ctx context.Context, req any, apply func() error) error {
 		err := apply()
-		if _, ok := req.(transport.TouchRequest); ok {
+		if _, ok := req.(wire.TouchRequest); ok {
 			node.Intercept(nil)
 			mustAcquire(t, s, "a")
 		}
@@ -460,7 +460,7 @@ func TestReclaimingOwnExpiredLockForgetsIt(t *testing.T) {
 // expiringNode treats every existing lock as expired.
 type expiringNode struct{ *fakenode.Node }
 
-func (f expiringNode) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
+func (f expiringNode) Acquire(ctx context.Context, req wire.AcquireRequest) (sema.Info, error) {
 	info, err := f.Node.Acquire(ctx, req)
 	if info.Status == sema.OwnedBySomeoneElse {
 		f.End(req.Name)

@@ -11,13 +11,13 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/session"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // termsSent returns the lock options of each acquire that the node received, or the zero value if it
 // had none.
 func termsSent(node *fakenode.Node) (all []sema.Terms) {
-	note := func(req transport.AcquireRequest) {
+	note := func(req wire.AcquireRequest) {
 		if req.Terms == nil {
 			all = append(all, sema.Terms{})
 		} else {
@@ -26,7 +26,7 @@ func termsSent(node *fakenode.Node) (all []sema.Terms) {
 	}
 	for _, req := range node.Requests() {
 		switch req := req.(type) {
-		case transport.AcquireRequest:
+		case wire.AcquireRequest:
 			note(req)
 		case fakenode.Wait:
 			note(req.AcquireRequest)
@@ -122,7 +122,7 @@ func TestGetSendsOwnToken(t *testing.T) {
 	own := mustAcquire(t, s, "a").Token
 	var received []uint64
 	node.Intercept(func(_ context.Context, req any, apply func() error) error {
-		if get, ok := req.(transport.GetRequest); ok {
+		if get, ok := req.(sema.GetRequest); ok {
 			received = append(received, get.Token)
 		}
 		return apply()

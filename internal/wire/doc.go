@@ -1,6 +1,5 @@
 // Package wire defines the requests and responses of a node, the [Backend] interface that serves
-// them, and their encoding for gRPC. Package transport exports most of its types as aliases, so
-// their exported fields and methods are part of the public API.
+// them, and their encoding for gRPC.
 //
 // A request with lock options omits the usual TTL field, so that an old node rejects it instead of
 // granting an exclusive lock. A maximum hold time or further names move the TTL once more, for the

@@ -122,7 +122,7 @@ func TestFitListCountsReservations(t *testing.T) {
 		reservations[i] = sema.Reservation{Owner: strings.Repeat("o", sema.MaxOwnerBytes),
 			WaitingFor: strings.Repeat("n", sema.MaxNameBytes)}
 	}
-	page := ListResult{Reservations: map[string][]sema.Reservation{}}
+	page := sema.ListResult{Reservations: map[string][]sema.Reservation{}}
 	for i := range 20 {
 		name := fmt.Sprintf("%02d", i)
 		page.Infos = append(page.Infos, sema.Info{Name: name})

@@ -22,20 +22,20 @@ func TestLegacyPollsVaryOnlyNamesThatCannotExpire(t *testing.T) {
 	waiter := sema.Info{Name: "a", Timeout: time.Minute, CreatedAt: granted}
 	waiter.SetWaitingFor("b")
 
-	poll := GetRequest{Name: "a", Holders: 1000}
+	poll := sema.GetRequest{Name: "a", Holders: 1000}
 	for _, c := range []struct {
 		name   string
-		req    GetRequest
-		got    GetResult
+		req    sema.GetRequest
+		got    sema.GetResult
 		varies bool
 	}{
-		{"no TTL", poll, GetResult{Info: withoutTTL, Holders: []sema.Info{withoutTTL}}, true},
-		{"reserved", poll, GetResult{Info: waiter, Reserved: 1}, true},
-		{"reserved and held", poll, GetResult{Info: withTTL, Holders: []sema.Info{withTTL, renewed}, Reserved: 1}, true},
-		{"TTL", poll, GetResult{Info: withTTL, Holders: []sema.Info{withTTL}}, false},
-		{"not found", poll, GetResult{}, false},
-		{"fewer holders", GetRequest{Name: "a", Holders: 1}, GetResult{Info: withoutTTL}, false},
-		{"with the queue", GetRequest{Name: "a", Holders: 1000, Line: 10}, GetResult{Info: withoutTTL}, false},
+		{"no TTL", poll, sema.GetResult{Info: withoutTTL, Holders: []sema.Info{withoutTTL}}, true},
+		{"reserved", poll, sema.GetResult{Info: waiter, Reserved: 1}, true},
+		{"reserved and held", poll, sema.GetResult{Info: withTTL, Holders: []sema.Info{withTTL, renewed}, Reserved: 1}, true},
+		{"TTL", poll, sema.GetResult{Info: withTTL, Holders: []sema.Info{withTTL}}, false},
+		{"not found", poll, sema.GetResult{}, false},
+		{"fewer holders", sema.GetRequest{Name: "a", Holders: 1}, sema.GetResult{Info: withoutTTL}, false},
+		{"with the queue", sema.GetRequest{Name: "a", Holders: 1000, Line: 10}, sema.GetResult{Info: withoutTTL}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var polls LegacyPolls
@@ -67,7 +67,7 @@ func TestLegacyPollsVaryOnlyNamesThatCannotExpire(t *testing.T) {
 }
 
 // latestUpdate returns the time of the latest change to any holder, or else the start of the reservation.
-func latestUpdate(got GetResult) time.Time {
+func latestUpdate(got sema.GetResult) time.Time {
 	times := []time.Time{got.Info.CreatedAt, got.Info.UpdatedAt}
 	for _, h := range got.Holders {
 		times = append(times, h.UpdatedAt)

@@ -7,30 +7,30 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/transport"
 )
 
 // New locks are rejected unless a majority of the voters has disk space.
 func TestDisksAreFullWithoutMajority(t *testing.T) {
 	t.Parallel()
-	some := transport.Room{DiskFree: 10, DiskNeeded: 10}
-	none := transport.Room{DiskFree: 9, DiskNeeded: 10}
+	some := sema.Room{DiskFree: 10, DiskNeeded: 10}
+	none := sema.Room{DiskFree: 9, DiskNeeded: 10}
 	for _, c := range []struct {
 		name        string
-		members     []transport.Room // n1 is this node
-		unreachable string           // members that do not respond
-		full        string           // the members that the error names
+		members     []sema.Room // n1 is this node
+		unreachable string      // members that do not respond
+		full        string      // the members that the error names
 	}{
-		{name: "single node", members: []transport.Room{some}},
-		{name: "single node, full", members: []transport.Room{none}, full: "n1"},
-		{name: "one of three", members: []transport.Room{some, none, some}},
-		{name: "one of three, and one is unreachable", members: []transport.Room{some, none, some}, unreachable: "n3", full: "n2"},
-		{name: "one of three is unreachable", members: []transport.Room{some, some, some}, unreachable: "n3"},
-		{name: "two of three", members: []transport.Room{none, some, none}, full: "n1 and n3"},
-		{name: "two of four", members: []transport.Room{some, some, none, none}, full: "n3 and n4"},
-		{name: "two of five", members: []transport.Room{some, some, none, none, some}},
-		{name: "older versions report nothing", members: []transport.Room{some, {}, {}}},
+		{name: "single node", members: []sema.Room{some}},
+		{name: "single node, full", members: []sema.Room{none}, full: "n1"},
+		{name: "one of three", members: []sema.Room{some, none, some}},
+		{name: "one of three, and one is unreachable", members: []sema.Room{some, none, some}, unreachable: "n3", full: "n2"},
+		{name: "one of three is unreachable", members: []sema.Room{some, some, some}, unreachable: "n3"},
+		{name: "two of three", members: []sema.Room{none, some, none}, full: "n1 and n3"},
+		{name: "two of four", members: []sema.Room{some, some, none, none}, full: "n3 and n4"},
+		{name: "two of five", members: []sema.Room{some, some, none, none, some}},
+		{name: "older versions report nothing", members: []sema.Room{some, {}, {}}},
 	} {
 		var r Tracker
 		var servers []raft.Server
@@ -42,7 +42,7 @@ func TestDisksAreFullWithoutMajority(t *testing.T) {
 			}
 			for range MaxMissedPolls {
 				if strings.Contains(c.unreachable, id) {
-					r.RecordPoll(id, transport.Room{}, false)
+					r.RecordPoll(id, sema.Room{}, false)
 				}
 			}
 		}
@@ -61,7 +61,7 @@ func TestSmallestMemberSetsStateLimit(t *testing.T) {
 	t.Parallel()
 	var r Tracker
 	servers := []raft.Server{{ID: "n1"}, {ID: "n2@0a"}, {ID: "n3"}}
-	most := func(bytes uint64) transport.Room { return transport.Room{StateMost: bytes} }
+	most := func(bytes uint64) sema.Room { return sema.Room{StateMost: bytes} }
 	want := func(when string, bytes uint64, id string) {
 		t.Helper()
 		r.Update("n1", most(50), servers)
@@ -70,10 +70,10 @@ func TestSmallestMemberSetsStateLimit(t *testing.T) {
 		}
 	}
 	want("no reports", 50, "n1")
-	r.SetFromLeader(transport.Room{Least: 20, LeastOf: "n2"})
+	r.SetFromLeader(sema.Room{Least: 20, LeastOf: "n2"})
 	want("the leader's report", 20, "n2")
 	r.RecordPoll("n3", most(40), true)
-	r.RecordPoll("n2", transport.Room{}, false)
+	r.RecordPoll("n2", sema.Room{}, false)
 	want("a member is unreachable", 20, "n2")
 	r.RecordPoll("n2", most(60), true)
 	want("its memory was increased", 40, "n3")

@@ -8,7 +8,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 var (
@@ -108,7 +108,7 @@ func TestAcquireIsRejectedAfterHalfOfItsTimeInABacklog(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l := testLeader(MaxQueued)
 			mustPush(t, l, test.ahead, test.command)
-			call := &transport.Started{Deadline: time.Now().Add(2 * time.Second), By: ignoreAnswer{}}
+			call := &wire.Started{Deadline: time.Now().Add(2 * time.Second), By: ignoreAnswer{}}
 			r := new(request)
 			r.init(l, call, &admission{command: test.command})
 			r.submit()

@@ -8,7 +8,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // proposals fakes the proposal queue and the log. The test decides when and how a proposal completes.
@@ -47,7 +47,7 @@ var (
 // addCall registers a blocking call for someAttempt whose acquire is already in an entry.
 func addCall(t *testing.T, ws *Registry, forwarder string) *Call {
 	t.Helper()
-	s := &transport.Started{By: ignoreAnswer{}}
+	s := &wire.Started{By: ignoreAnswer{}}
 	s.Attempt = someAttempt
 	s.Forwarder = forwarder
 	call := new(Call)

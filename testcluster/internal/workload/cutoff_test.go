@@ -33,7 +33,7 @@ func TestTakingAwayWithLostResponseIsNoViolation(t *testing.T) {
 				release := rec.Begin(history.Op{Client: "holder", Kind: history.Release, Name: "a", Token: info.Token})
 				node.Intercept(func(_ context.Context, req any, apply func() error) error {
 					switch req.(type) {
-					case wire.RevokeRequest, transport.ForceReleaseRequest:
+					case wire.RevokeRequest, wire.ForceReleaseRequest:
 						node.Intercept(nil)
 						err := apply()
 						node.End("a")

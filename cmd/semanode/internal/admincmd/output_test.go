@@ -6,26 +6,27 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/internal/accessmode"
 	"github.com/semanode/sema/internal/load"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
 )
 
 // These results are hard to produce with a real cluster.
 func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 	t.Parallel()
-	noLeader := transport.ClusterStatus{ClusterID: "c1", Nodes: []transport.NodeStatus{
+	noLeader := sema.ClusterStatus{ClusterID: "c1", Nodes: []sema.NodeStatus{
 		{ID: "n1", RaftAddr: "h1:1", GRPCAddr: "h1:2", State: "candidate", Term: 7, CommitIndex: 9, AppliedIndex: 8,
-			Room: transport.Room{State: 4, StateMost: 10, Waits: 1, WaitsMost: 100, DiskFree: 5, DiskNeeded: 6}},
+			Room: sema.Room{State: 4, StateMost: 10, Waits: 1, WaitsMost: 100, DiskFree: 5, DiskNeeded: 6}},
 		{ID: "n2", RaftAddr: "h2:1", State: "unreachable", Err: "connection refused"},
 	}}
-	twoLeaders := transport.ClusterStatus{ClusterID: "c1", Nodes: []transport.NodeStatus{
+	twoLeaders := sema.ClusterStatus{ClusterID: "c1", Nodes: []sema.NodeStatus{
 		{ID: "n1", State: "leader", Leader: true, Term: 7, CommitIndex: 9},
 		{ID: "n2", State: "leader", Leader: true, Term: 8, CommitIndex: 6},
 	}}
-	mixed := transport.ClusterStatus{ClusterID: "c1", Nodes: []transport.NodeStatus{
-		{ID: "n1", State: "follower", Access: "0123456789abcdef"}, {ID: "n2", State: "follower", Access: transport.AccessOpen}, {ID: "n3", State: "unreachable", Err: "gone"},
+	mixed := sema.ClusterStatus{ClusterID: "c1", Nodes: []sema.NodeStatus{
+		{ID: "n1", State: "follower", Access: "0123456789abcdef"}, {ID: "n2", State: "follower", Access: accessmode.Open}, {ID: "n3", State: "unreachable", Err: "gone"},
 	}}
 	for _, tc := range []struct {
 		name       string
@@ -78,7 +79,7 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 		{
 			"bootstrapping",
 			func(p output.Printer) error {
-				return printStatus(p, transport.ClusterStatus{}, deadlockReport{Unknown: "why"}, nil, output.Wide)
+				return printStatus(p, sema.ClusterStatus{}, deadlockReport{Unknown: "why"}, nil, output.Wide)
 			},
 			"cluster -\n\n" +
 				"ID  STATE  TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ERROR  VERSION  SUPPORTS\n" +
@@ -120,7 +121,7 @@ func TestStatusReturnsWriteError(t *testing.T) {
 	r, w := io.Pipe()
 	r.Close()
 	for _, json := range []bool{false, true} {
-		if err := printStatus((output.Printer{W: w, JSON: json}), transport.ClusterStatus{}, deadlockReport{Unknown: "why"}, nil, output.Wide); !errors.Is(err, io.ErrClosedPipe) {
+		if err := printStatus((output.Printer{W: w, JSON: json}), sema.ClusterStatus{}, deadlockReport{Unknown: "why"}, nil, output.Wide); !errors.Is(err, io.ErrClosedPipe) {
 			t.Errorf("JSON %v: got %v, want %v", json, err, io.ErrClosedPipe)
 		}
 	}

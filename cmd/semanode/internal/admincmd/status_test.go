@@ -13,10 +13,10 @@ import (
 )
 
 func TestDiagnoseClaimsOnlyWhatTheStatusShows(t *testing.T) {
-	up := transport.NodeStatus{Voter: true}
-	down := transport.NodeStatus{Voter: true, Err: "gone"}
-	type nodes = []transport.NodeStatus
-	for want, st := range map[string]transport.ClusterStatus{
+	up := sema.NodeStatus{Voter: true}
+	down := sema.NodeStatus{Voter: true, Err: "gone"}
+	type nodes = []sema.NodeStatus
+	for want, st := range map[string]sema.ClusterStatus{
 		"no leader: 2 of 3 nodes are reachable; queried a":                       {ClusterID: "c", Nodes: nodes{up, up, down}},
 		"no leader found, and no majority: 2 of 3 nodes are reachable; queried ": {ClusterID: "c", Nodes: nodes{up, {}, down}},
 		"no queried node belongs to a cluster":                                   {Nodes: nodes{up, down, down}},
@@ -35,7 +35,7 @@ func TestFailedDeadlockCheckIsReportedAsUnknown(t *testing.T) {
 		node.Intercept(func(context.Context, any, func() error) error { return cause })
 		c := client.NewLocal(transport.NewLocal(transport.ServerConfig{NodeID: "n1", Backend: node}), nil)
 		defer c.Close()
-		report := checkDeadlocks(t.Context(), c, transport.ClusterStatus{Nodes: []transport.NodeStatus{{Leader: true}}})
+		report := checkDeadlocks(t.Context(), c, sema.ClusterStatus{Nodes: []sema.NodeStatus{{Leader: true}}})
 		if text := report.text(output.Printer{}); report.Deadlocks != nil || !strings.HasPrefix(text, "deadlocks: unknown: "+cause.Error()) {
 			t.Errorf("after %v: got %q", cause, text)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -23,11 +24,11 @@ func TestUIBackendDoesNotGuessTheOutcomeOfARelease(t *testing.T) {
 	backend := newUIBackend(c)
 	for name, release := range map[string]func(token uint64) error{
 		"release": func(token uint64) error {
-			_, err := backend.Release(t.Context(), transport.ReleaseRequest{Name: "a", Token: token})
+			_, err := backend.Release(t.Context(), wire.ReleaseRequest{Name: "a", Token: token})
 			return err
 		},
 		"force-release": func(token uint64) error {
-			_, err := backend.ForceRelease(t.Context(), transport.ForceReleaseRequest{Name: "a", Token: token})
+			_, err := backend.ForceRelease(t.Context(), wire.ForceReleaseRequest{Name: "a", Token: token})
 			return err
 		},
 	} {
@@ -54,7 +55,7 @@ func TestUIBackendRevokes(t *testing.T) {
 	defer c.Close()
 	held, err := c.Acquire(t.Context(), "a", "owner", time.Hour)
 	must(t, err)
-	req := transport.RevokeRequest{Name: "a", Token: held.Token}
+	req := wire.RevokeRequest{Name: "a", Token: held.Token}
 	if info, err := newUIBackend(c).Revoke(t.Context(), req); err != nil || info.Cutoff().Reason != sema.Revoked {
 		t.Errorf("got %+v, %v; want a revoked lock", info.Cutoff(), err)
 	}

@@ -15,10 +15,10 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/network/hostport"
 	"github.com/semanode/sema/internal/network/pki"
 	"github.com/semanode/sema/internal/text/shelltext"
-	"github.com/semanode/sema/transport"
 )
 
 const (
@@ -132,7 +132,7 @@ It keeps its hosts, unless you also pass --host.` + output.DocsLink + "docs/oper
 		Example: `  semanode cert node n1 --host 10.0.0.1 --host n1.example.com`,
 		Args:    cobra.ExactArgs(1),
 	}
-	return issueForHosts(cmd, pki.Request{Hosts: []string{transport.NodeName}, Server: true, Client: true})
+	return issueForHosts(cmd, pki.Request{Hosts: []string{identity.NodeName}, Server: true, Client: true})
 }
 
 func newCertGatewayCmd() *cobra.Command {

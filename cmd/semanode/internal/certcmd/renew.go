@@ -15,7 +15,6 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/network/pki"
-	"github.com/semanode/sema/transport"
 )
 
 // isCurrent reports whether an existing certificate can be kept. It must be renewed if it does not fit the request, is
@@ -38,7 +37,7 @@ func (f *certFlags) isCurrent(cmd *cobra.Command, r pki.Request) (bool, error) {
 	}
 	left := time.Until(cert.NotAfter)
 	life := cert.NotAfter.Sub(cert.NotBefore)
-	gatewayCanJoin := !r.Client && transport.CheckNode(cert) == nil
+	gatewayCanJoin := !r.Client && identity.CheckNode(cert) == nil
 	if left <= 0 || gatewayCanJoin || len(hostsExcept(r.Hosts, hostsOf(cert))) > 0 {
 		return false, nil
 	}
@@ -78,7 +77,7 @@ func (f *certFlags) checkClientRole(r pki.Request) error {
 	}
 	const advice = "choose another name, or use --force to replace it with a client's"
 	switch {
-	case transport.CheckNode(old[0]) == nil:
+	case identity.CheckNode(old[0]) == nil:
 		return exit.Usagef("%s is a node's certificate, and lets its owner join the cluster: renew it with \"cert node\", %s",
 			path, advice)
 	case !identity.HasUsage(old[0], x509.ExtKeyUsageClientAuth):
@@ -98,7 +97,7 @@ func (f *certFlags) previousHosts(r pki.Request) []string {
 	if err != nil {
 		return nil // --force also replaces a missing or damaged certificate
 	}
-	return hostsExcept(hostsOf(old[0]), append([]string{transport.NodeName}, r.Hosts...))
+	return hostsExcept(hostsOf(old[0]), append([]string{identity.NodeName}, r.Hosts...))
 }
 
 func hostsOf(cert *x509.Certificate) []string {

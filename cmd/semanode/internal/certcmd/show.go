@@ -14,9 +14,9 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/network/pki"
 	"github.com/semanode/sema/internal/text/textfile"
-	"github.com/semanode/sema/transport"
 )
 
 func newCertShowCmd() *cobra.Command {
@@ -86,7 +86,7 @@ func certToJSON(c *x509.Certificate) certJSON {
 		NotBefore:   c.NotBefore.UTC(),
 		NotAfter:    c.NotAfter.UTC(),
 		Fingerprint: hex.EncodeToString(sum[:]),
-		Node:        !c.IsCA && transport.CheckNode(c) == nil,
+		Node:        !c.IsCA && identity.CheckNode(c) == nil,
 	}
 	if c.IsCA {
 		out.Usage = append(out.Usage, "authority")

@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/network/hostport"
 	"github.com/semanode/sema/internal/text/shellquote"
-	"github.com/semanode/sema/transport"
 )
 
 // advertise makes the node advertise an address that its certificate covers: the host name in
@@ -63,7 +63,7 @@ func covers(leaf *x509.Certificate, host string) bool {
 // hostsOf returns the hosts of a certificate, except those that every node certificate has.
 func hostsOf(leaf *x509.Certificate) (hosts []string) {
 	for _, name := range leaf.DNSNames {
-		if name != transport.NodeName && !hostport.Loopback(name) {
+		if name != identity.NodeName && !hostport.Loopback(name) {
 			hosts = append(hosts, name)
 		}
 	}
