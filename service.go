@@ -99,8 +99,7 @@ type Info struct {
 	Status Status
 	// Expired is true if the lock's deadline has passed in cluster time, but the lock has not been
 	// reclaimed yet. An acquire can reclaim it, and until then its holder can still renew it. Stale
-	// reads and watches judge by the last entry that the node has applied. Nodes of older versions
-	// never set Expired.
+	// reads and watches judge by the last entry that the node has applied.
 	Expired bool
 	// See [Info.PermitUsage]. These fields fit in the padding after Expired.
 	permitLimit  uint16

@@ -93,7 +93,7 @@ func (i *Info) SetSharing(s Sharing) {
 // the smallest of their permit limits. Finished and expired locks count until they are removed. The
 // limit is 0 if all holders are shared.
 //
-// Both numbers are 0 if [Info.HasTerms] is false, or if the node's version does not report them.
+// Both numbers are 0 if [Info.HasTerms] is false.
 func (i Info) PermitUsage() (inUse, limit int) { return int(i.permitsInUse), int(i.permitLimit) }
 
 // SetPermitUsage sets the values that PermitUsage returns. It is intended for transport

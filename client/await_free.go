@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -18,10 +19,9 @@ const (
 	// minRecheck limits how often short TTLs and frequent changes make AwaitFree read the
 	// semaphore, because each read costs a log entry.
 	minRecheck = 250 * time.Millisecond
-	// legacyPageSize is the number of holders that always fit in one message. Older nodes do not
-	// limit the size of a page.
-	legacyPageSize = 200
 )
+
+var errNoExpiry = fmt.Errorf("%w: the node does not report whether a lock has expired", sema.ErrUpgrading)
 
 // AwaitFree waits until an exclusive acquire of the semaphore would succeed: no waiter is queued or
 // has a reservation, and every holder has released its lock or expired. A lock is not free during its
@@ -31,13 +31,10 @@ const (
 // already hold it again when AwaitFree returns, so use it to run after other work, not for mutual
 // exclusion.
 //
-// If the leader's version does not report expiry, AwaitFree treats a lock as expired only after it
-// has observed no renewal for the lock's whole TTL and minimum hold time.
-//
-// AwaitFree returns the same errors as [Client.Get], except [sema.ErrNotFound].
+// AwaitFree returns the same errors as [Client.Get], except [sema.ErrNotFound]. It returns
+// [sema.ErrUpgrading] if the node is too old to report whether the holders have expired.
 func (c *Client) AwaitFree(ctx context.Context, name string) error {
-	var legacy renewalTracker
-	return c.await(ctx, name, func() (bool, time.Duration, error) { return c.checkFree(ctx, name, &legacy) })
+	return c.await(ctx, name, func() (bool, time.Duration, error) { return c.checkFree(ctx, name) })
 }
 
 // await calls check until it reports that it is done or that the semaphore was not found. It calls check
@@ -77,8 +74,7 @@ func (c *Client) await(ctx context.Context, name string, check func() (done bool
 
 // checkFree reports whether an exclusive acquire would succeed and, if not, how long to wait before
 // the next check. It returns [sema.ErrNotFound] if the semaphore has no holder.
-func (c *Client) checkFree(ctx context.Context, name string, legacy *renewalTracker) (free bool, wait time.Duration, err error) {
-	began := time.Now()
+func (c *Client) checkFree(ctx context.Context, name string) (free bool, wait time.Duration, err error) {
 	got, err := c.caller.Get(ctx, sema.GetRequest{Name: name, Holders: 1})
 	if err != nil {
 		return false, 0, err
@@ -86,61 +82,14 @@ func (c *Client) checkFree(ctx context.Context, name string, legacy *renewalTrac
 	if wire.NeverExpires(got.Info) {
 		return false, maxPoll, nil
 	}
+	if got.ExpiresIn == nil {
+		return false, 0, errNoExpiry
+	}
 	wait = min(max(got.Info.Timeout/4, minPoll), maxPoll)
 	if got.Info.Waiting > 0 || got.Reserved > 0 { // a waiter gets the lock first
 		return false, wait, nil
 	}
-	if got.ExpiresIn != nil {
-		return got.Reclaimable(), min(wait, *got.ExpiresIn), nil
-	}
-	holders := []sema.Info{got.Info}
-	if got.Info.Sharing().Holders > 1 {
-		if holders, err = c.allHolders(ctx, name); err != nil {
-			return false, 0, err
-		}
-	}
-	return legacy.allExpired(holders, began), wait, nil
-}
-
-// allHolders returns all holders of a semaphore, which it reads one page at a time.
-func (c *Client) allHolders(ctx context.Context, name string) (holders []sema.Info, err error) {
-	req := sema.GetRequest{Name: name, Holders: legacyPageSize}
-	for {
-		got, err := c.caller.Get(ctx, req)
-		if err != nil || len(got.Holders) == 0 {
-			return holders, err
-		}
-		holders = append(holders, got.Holders...)
-		req.HoldersAfter = holders[len(holders)-1].Token
-	}
-}
-
-// renewalTracker infers expiry for nodes that do not report it. It never compares the cluster's
-// wall-clock times with the local clock, because the two may differ by any amount.
-type renewalTracker struct {
-	lastRenewal time.Time // the latest grant or renewal of any holder, by the cluster's wall clock
-	firstSeen   time.Time // when lastRenewal was first observed, by the local clock
-}
-
-// allExpired records holders, which were read no earlier than readAt, and reports whether they have
-// all expired.
-func (r *renewalTracker) allExpired(holders []sema.Info, readAt time.Time) bool {
-	var lastRenewal time.Time
-	var lifetime time.Duration
-	blocked := false
-	for _, h := range holders {
-		if h.UpdatedAt.After(lastRenewal) {
-			lastRenewal = h.UpdatedAt
-		}
-		lifetime = max(lifetime, h.Timeout, h.ExpiresAt.Sub(h.UpdatedAt)) // ExpiresAt includes the minimum hold time
-		// A read removes finished locks whose minimum hold time is over, so any that remain still block.
-		blocked = blocked || h.Sharing().Finished || h.Waiting > 0
-	}
-	if !lastRenewal.Equal(r.lastRenewal) {
-		r.lastRenewal = lastRenewal
-		r.firstSeen = time.Now()
-	}
-	return len(holders) > 0 && !blocked && readAt.Sub(r.firstSeen) >= lifetime
+	return got.Reclaimable(), min(wait, *got.ExpiresIn), nil
 }
 
 // watchHolders signals freed when a node reports that the semaphore is free, and changed when

@@ -3,7 +3,6 @@ package client_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"testing"
 	"time"
 
@@ -18,6 +17,7 @@ func TestAwaitFree(t *testing.T) {
 	testutil.Slow(t)
 	runVirtual(t, func(t *testing.T) {
 		node := serve(t, nil)
+		node.ReclaimExpired = true
 		c := dial(t, node.addr)
 		other := dial(t, node.addr)
 		await := func() <-chan error {
@@ -68,41 +68,40 @@ func holdWith(t *testing.T, c *client.Client, ttl time.Duration, terms sema.Term
 	return holder
 }
 
-// awaitFreeCases each leave the semaphore "a" in a state in which an acquire succeeds after freeIn. If
-// the node does not report expiry, the client needs legacyIn to be sure of that.
+// awaitFreeCases each leave the semaphore "a" in a state in which an acquire succeeds after freeIn.
 var awaitFreeCases = []struct {
-	name             string
-	freeIn, legacyIn time.Duration
-	setUp            func(t *testing.T, c *client.Client)
+	name   string
+	freeIn time.Duration
+	setUp  func(t *testing.T, c *client.Client)
 }{
-	{"dead holder", 8 * time.Second, 8 * time.Second, func(t *testing.T, c *client.Client) {
+	{"dead holder", 8 * time.Second, func(t *testing.T, c *client.Client) {
 		holdWith(t, c, 8*time.Second, sema.Terms{})
 	}},
-	{"already expired", 0, 8 * time.Second, func(t *testing.T, c *client.Client) {
+	{"already expired", 0, func(t *testing.T, c *client.Client) {
 		holdWith(t, c, 8*time.Second, sema.Terms{})
 		time.Sleep(time.Minute)
 	}},
-	{"released during the minimum hold time", time.Minute, time.Minute, func(t *testing.T, c *client.Client) {
+	{"released during the minimum hold time", time.Minute, func(t *testing.T, c *client.Client) {
 		if err := holdWith(t, c, 2*time.Second, sema.Terms{AtLeast: time.Minute}).Release(t.Context(), "a"); err != nil {
 			t.Fatal(err)
 		}
 	}},
-	{"died during the minimum hold time", time.Minute, time.Minute, func(t *testing.T, c *client.Client) {
+	{"died during the minimum hold time", time.Minute, func(t *testing.T, c *client.Client) {
 		holdWith(t, c, 2*time.Second, sema.Terms{AtLeast: time.Minute})
 	}},
-	{"finished holder outlasts a dead one", time.Minute, time.Minute, func(t *testing.T, c *client.Client) {
+	{"finished holder outlasts a dead one", time.Minute, func(t *testing.T, c *client.Client) {
 		holdWith(t, c, 2*time.Second, sema.Terms{Shared: true})
 		if err := holdWith(t, c, 2*time.Second, sema.Terms{Shared: true, AtLeast: time.Minute}).Release(t.Context(), "a"); err != nil {
 			t.Fatal(err)
 		}
 	}},
-	{"last live holder releases", 10 * time.Second, 12 * time.Second, func(t *testing.T, c *client.Client) {
+	{"last live holder releases", 10 * time.Second, func(t *testing.T, c *client.Client) {
 		holdWith(t, c, 2*time.Second, sema.Terms{Shared: true})
 		live := holdWith(t, c, time.Hour, sema.Terms{Shared: true})
 		time.AfterFunc(10*time.Second, func() { _ = live.Release(t.Context(), "a") })
 	}},
-	{"more holders than a page", 6 * time.Second, 6 * time.Second, func(t *testing.T, c *client.Client) {
-		for range testutil.Scale(client.LegacyPageSize, sema.MaxPageSize) + 1 {
+	{"many holders", 6 * time.Second, func(t *testing.T, c *client.Client) {
+		for range testutil.Scale(10, sema.MaxPageSize) + 1 {
 			holdWith(t, c, time.Second, sema.Terms{Shared: true})
 		}
 		holdWith(t, c, 6*time.Second, sema.Terms{Shared: true})
@@ -112,59 +111,66 @@ var awaitFreeCases = []struct {
 func TestAwaitFreeAgreesWithAcquire(t *testing.T) {
 	testutil.Slow(t)
 	for _, test := range awaitFreeCases {
-		for _, reportsExpiry := range []bool{true, false} {
-			t.Run(fmt.Sprintf("%s/reportsExpiry=%v", test.name, reportsExpiry), virtual(func(t *testing.T) {
-				node := serve(t, nil)
-				node.ReclaimExpired = reportsExpiry
-				c := dial(t, node.addr)
-				test.setUp(t, c)
-				began := time.Now()
-				requests := len(node.Requests())
-				if err := c.AwaitFree(withTimeout(t, 10*time.Minute), "a"); err != nil {
-					t.Fatal(err)
+		t.Run(test.name, virtual(func(t *testing.T) {
+			node := serve(t, nil)
+			node.ReclaimExpired = true
+			c := dial(t, node.addr)
+			test.setUp(t, c)
+			began := time.Now()
+			requests := len(node.Requests())
+			if err := c.AwaitFree(withTimeout(t, 10*time.Minute), "a"); err != nil {
+				t.Fatal(err)
+			}
+			latest := test.freeIn + 250*time.Millisecond
+			if took := time.Since(began); took < test.freeIn || took > latest {
+				t.Errorf("returned after %v, want %v to %v", took, test.freeIn, latest)
+			}
+			for _, req := range node.Requests()[requests:] {
+				switch req.(type) {
+				case wire.AcquireRequest, wire.ForceReleaseRequest:
+					t.Errorf("sent %+v, which can reclaim the lock", req)
 				}
-				latest := test.freeIn + 250*time.Millisecond
-				if !reportsExpiry {
-					latest = test.legacyIn + 2*time.Second
-				}
-				if took := time.Since(began); took < test.freeIn || took > latest {
-					t.Errorf("returned after %v, want %v to %v", took, test.freeIn, latest)
-				}
-				for _, req := range node.Requests()[requests:] {
-					switch req.(type) {
-					case wire.AcquireRequest, wire.ForceReleaseRequest:
-						t.Errorf("sent %+v, which can reclaim the lock", req)
-					}
-				}
-			}))
-		}
+			}
+		}))
 	}
 }
 
-// queuedBehindExpired is a node that reports an expired lock with one waiter, as a leader does just
-// before it grants the lock to that waiter.
-type queuedBehindExpired struct {
+// fixedLock is a node that reports the same state for every name.
+type fixedLock struct {
 	wire.Backend
-	expiresIn *time.Duration
+	state sema.GetResult
 }
 
-func (n queuedBehindExpired) Get(_ context.Context, req sema.GetRequest) (sema.GetResult, error) {
-	info := sema.Info{Name: req.Name, Token: 1, Timeout: time.Second, Waiting: 1, Expired: n.expiresIn != nil}
-	return sema.GetResult{Info: info, Holders: []sema.Info{info}, ExpiresIn: n.expiresIn}, nil
+func (n fixedLock) Get(context.Context, sema.GetRequest) (sema.GetResult, error) { return n.state, nil }
+
+// awaitFreeAt calls AwaitFree for a minute at a node that reports one holder.
+func awaitFreeAt(t *testing.T, holder sema.Info, expiresIn *time.Duration) error {
+	t.Helper()
+	node := fixedLock{state: sema.GetResult{Info: holder, Holders: []sema.Info{holder}, ExpiresIn: expiresIn}}
+	addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "test", Backend: node})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(kill)
+	return dial(t, addr).AwaitFree(withTimeout(t, time.Minute), holder.Name)
 }
 
+// A leader reports an expired lock with a waiter just before it grants the lock to that waiter.
 func TestAwaitFreeYieldsToWaiters(t *testing.T) {
 	testutil.Slow(t)
 	runVirtual(t, func(t *testing.T) {
-		for _, expiresIn := range []*time.Duration{new(time.Duration), nil} {
-			addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "test", Backend: queuedBehindExpired{expiresIn: expiresIn}})
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(kill)
-			if err := dial(t, addr).AwaitFree(withTimeout(t, time.Minute), "a"); !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("got %v, want a timeout", err)
-			}
+		holder := sema.Info{Name: "a", Token: 1, Timeout: time.Second, Waiting: 1, Expired: true}
+		if err := awaitFreeAt(t, holder, new(time.Duration)); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, want a timeout", err)
+		}
+	})
+}
+
+func TestAwaitFreeFailsIfNodeOmitsExpiry(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		holder := sema.Info{Name: "a", Token: 1, Timeout: time.Second, ExpiresAt: time.Now().Add(-time.Hour)}
+		if err := awaitFreeAt(t, holder, nil); !errors.Is(err, sema.ErrUpgrading) {
+			t.Errorf("got %v, want ErrUpgrading", err)
 		}
 	})
 }

@@ -17,13 +17,12 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/retry"
 	"github.com/semanode/sema/internal/wakeup"
-	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
 // balancingProxy emulates an HTTP/2 proxy with health checks. One node serves all requests.
 type balancingProxy struct {
-	withoutDate, olderNode bool
+	withoutDate bool
 
 	node   *testNode
 	conn   *grpc.ClientConn
@@ -97,9 +96,6 @@ func (p *balancingProxy) header(to grpc.ClientStream) metadata.MD {
 	header = header.Copy()
 	if !p.withoutDate {
 		header.Set("date", time.Now().Format(time.RFC1123))
-	}
-	if p.olderNode {
-		header.Delete(wire.FreeProbesKey)
 	}
 	return header
 }
@@ -189,19 +185,18 @@ func TestShortCallsLeaveFrozenNodeBehindProxy(t *testing.T) {
 	})
 }
 
-func TestStreamProbesNeedProxyAndNewNode(t *testing.T) {
-	for name, p := range map[string]*balancingProxy{"direct": {withoutDate: true}, "older node": {olderNode: true}} {
-		t.Run(name, virtual(func(t *testing.T) {
-			p.start(t)
-			finish := p.startWaiter(t)
-			time.Sleep(time.Minute) // virtual
-			finish()
-			p.expectStreams(t, 1)
-			if probes := p.probes.Load(); probes > 0 {
-				t.Errorf("got %d probes, want none", probes)
-			}
-		}))
-	}
+func TestStreamProbesNeedProxy(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		p := &balancingProxy{withoutDate: true}
+		p.start(t)
+		finish := p.startWaiter(t)
+		time.Sleep(time.Minute) // virtual
+		finish()
+		p.expectStreams(t, 1)
+		if probes := p.probes.Load(); probes > 0 {
+			t.Errorf("got %d probes, want none", probes)
+		}
+	})
 }
 
 // keepWatchBusy keeps the connection from ever being silent.

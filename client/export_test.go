@@ -9,9 +9,6 @@ import (
 	"github.com/semanode/sema/internal/wire"
 )
 
-// LegacyPageSize is the number of holders that AwaitFree reads at once from an older node.
-const LegacyPageSize = legacyPageSize
-
 // Heartbeat renews the client's locks now.
 func (c *Client) Heartbeat() (ok bool) {
 	c.keepAlive.mu.Lock()

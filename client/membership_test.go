@@ -6,9 +6,6 @@ import (
 	"slices"
 	"testing"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
@@ -21,7 +18,7 @@ func TestRemoveNodeRetriesWithSameMember(t *testing.T) {
 	first := wire.RemoveRequest{ID: "n1", Member: "n1@1"}
 	for _, tc := range []struct {
 		what    string
-		names   []string // the result of each lookup; "" if the node does not support lookups
+		names   []string // the result of each lookup; "" if the node denies it
 		results []error  // the result of each removal
 		want    error
 		sent    []wire.RemoveRequest
@@ -31,8 +28,7 @@ func TestRemoveNodeRetriesWithSameMember(t *testing.T) {
 		{"response lost, then node rejoins", []string{"n1@1", "n1@2"}, []error{lost, notFound}, nil, []wire.RemoveRequest{first, first}},
 		{"removed by another client", []string{"n1@1", "n1@1"}, []error{notFound}, sema.ErrNotFound, []wire.RemoveRequest{first}},
 		{"rejoined with a new disk", []string{"n1@1", "n1@2"}, []error{notFound}, sema.ErrMembership, []wire.RemoveRequest{first}},
-		{"older version", []string{""}, []error{nil}, nil, []wire.RemoveRequest{{ID: "n1"}}},
-		{"older version, not a member", []string{""}, []error{notFound}, sema.ErrNotFound, []wire.RemoveRequest{{ID: "n1"}}},
+		{"no lookup, so no removal", []string{""}, []error{nil}, sema.ErrDenied, nil},
 	} {
 		t.Run(tc.what, virtual(func(t *testing.T) {
 			node := serve(t, nil)
@@ -65,7 +61,7 @@ func (m *testNode) Member(ctx context.Context, id string) (name string, err erro
 		return m.Node.Member(ctx, id)
 	}
 	if name = m.names[0]; name == "" {
-		return "", status.Error(codes.Unimplemented, "unknown method FindMember")
+		return "", sema.ErrDenied
 	}
 	m.names = m.names[1:]
 	return name, nil

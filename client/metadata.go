@@ -22,7 +22,7 @@ type idRequestKey struct{}
 func (ownMetadata) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
 	if ctx.Value(idRequestKey{}) != nil {
 		// Without this key, a node denies the request of an identity that lacks the read permission. The client would
-		// then follow the leader's address unchecked, as it does with an older node.
+		// then be unable to check the leader's address.
 		return map[string]string{wire.IDOnlyKey: "1"}, nil
 	}
 	if info, _ := credentials.RequestInfoFromContext(ctx); info.Method == semav1.Watcher_Watch_FullMethodName {

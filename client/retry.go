@@ -292,7 +292,7 @@ const minAcceptedWait = 10 * time.Second
 var errRejected = errors.New("request rejected by an intermediary: check any proxy between the client and the nodes")
 
 // errTooLarge replaces errRejected if gRPC rejected a message for its size.
-var errTooLarge = errors.New("message too large: request fewer items at once, or upgrade the nodes so that they limit the size of responses")
+var errTooLarge = errors.New("message too large: request fewer items at once")
 
 // tooLarge reports whether gRPC rejected a message for its size, here or on a node. gRPC has no
 // separate code for this, and a follower forwards only the text.

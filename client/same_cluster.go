@@ -23,13 +23,9 @@ import (
 // network. A connection to an address that is known only from a hint therefore carries no call until it has reported the
 // same cluster ID as the endpoints.
 
-// withheldID stands for the ID of an older node, which reports it only to identities with the read permission.
-const withheldID = "withheld"
-
 var (
 	errOtherCluster = errors.New("it belongs to another cluster")
 	errNoClusterID  = errors.New("the node belongs to no cluster yet")
-	errWithheldID   = errors.New("the node requires the read permission for its cluster ID: upgrade it")
 	errReconnected  = status.Error(codes.Unavailable, "the connection was replaced")
 )
 
@@ -95,15 +91,11 @@ func (c *clusterCheck) isRunning() bool { return c != nil && c.running != nil }
 
 // compare returns an error unless the connection has reported the home cluster's ID. nodes.mu must be held.
 func (c *clusterCheck) compare() error {
-	switch home := c.nodes.home.id; {
+	switch {
 	case c.id == "":
 		return errReconnected
-	case c.id == home:
+	case c.id == c.nodes.home.id:
 		return nil
-	case home == withheldID: // no check is possible, and such clients rely on hints
-		return nil
-	case c.id == withheldID:
-		return errWithheldID
 	}
 	return errOtherCluster
 }
@@ -255,12 +247,11 @@ func (ns *nodes) identifyHome() (refreshed bool, err error) {
 	if status.Code(err) == codes.Unavailable { // only the connection may have failed
 		id, err = source.clusterID(context.Background())
 	}
-	unavailable := id == withheldID || isUnreachable(err)
 
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	switch {
-	case unavailable && ns.home.id != "": // the last ID stays valid
+	case isUnreachable(err) && ns.home.id != "": // the last ID stays valid
 	case err != nil:
 		return false, fmt.Errorf("cannot get the cluster ID of %s: %w", source.addr, err)
 	default:
@@ -270,19 +261,16 @@ func (ns *nodes) identifyHome() (refreshed bool, err error) {
 	return true, nil
 }
 
-// clusterID returns the ID of the cluster of n, which is never empty, or withheldID.
+// clusterID returns the ID of the cluster of n, which is never empty.
 func (n *node) clusterID(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, retry.DialTimeout+retry.MaxResponseTime)
 	defer cancel()
 	ctx = context.WithValue(ctx, idRequestKey{}, true)
 	resp, err := n.client.Status(ctx, &semav1.StatusRequest{NodeOnly: true})
-	err = wire.ErrorFromStatus(err)
-	switch {
-	case errors.Is(err, sema.ErrDenied):
-		return withheldID, nil
-	case err != nil:
-		return "", err
-	case resp.GetClusterId() == "":
+	if err != nil {
+		return "", wire.ErrorFromStatus(err)
+	}
+	if resp.GetClusterId() == "" {
 		return "", errNoClusterID
 	}
 	return resp.GetClusterId(), nil

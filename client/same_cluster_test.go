@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -23,9 +24,6 @@ import (
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
-
-// withoutRead, as the cluster ID of an older clusterNode, makes it deny the request for its status.
-const withoutRead = "denied"
 
 // clusterNode is a testNode whose cluster ID can change.
 type clusterNode struct {
@@ -45,36 +43,23 @@ func (m *clusterNode) Save(ctx context.Context, _ sema.SaveRequest, _ io.Writer)
 	return err
 }
 
-// olderNode reports its cluster ID only in a full status.
-type olderNode struct {
-	wire.Backend
-	node *clusterNode
-}
-
-func (o olderNode) Status(context.Context, wire.StatusRequest) (sema.ClusterStatus, error) {
-	id := o.node.ClusterID()
-	if id == withoutRead {
-		return sema.ClusterStatus{}, sema.ErrDenied
-	}
-	return sema.ClusterStatus{ClusterID: id}, nil
-}
-
 // hintScene has a client whose only endpoint names the address of hinted as the leader's. Both start in the cluster "home".
 type hintScene struct {
 	*testing.T
-	forwards, older  bool
+	forwards         bool
 	client           *client.Client
 	log              testutil.Buffer
 	endpoint, hinted *clusterNode
 	failIDRequest    atomic.Bool
+	deniesID         sync.Map // the addresses that deny requests for their ID
 }
 
 // forHintScenes runs a test for each way in which a client can receive and follow a hint.
-func forHintScenes(t *testing.T, older bool, test func(*hintScene)) {
+func forHintScenes(t *testing.T, test func(*hintScene)) {
 	for _, forwards := range []bool{true, false} {
 		for _, unary := range []bool{true, false} {
-			t.Run(fmt.Sprintf("older=%v,forwards=%v,unary=%v", older, forwards, unary), virtual(func(t *testing.T) {
-				s := &hintScene{T: t, forwards: forwards, older: older}
+			t.Run(fmt.Sprintf("forwards=%v,unary=%v", forwards, unary), virtual(func(t *testing.T) {
+				s := &hintScene{T: t, forwards: forwards}
 				var peers *rpcclient.Peers
 				if forwards {
 					peers = newPeers(t)
@@ -94,9 +79,6 @@ func (s *hintScene) serve(cluster, addr string, peers *rpcclient.Peers) *cluster
 	m := new(clusterNode)
 	m.id.Store(cluster)
 	cfg := transport.ServerConfig{NodeID: "test", Backend: m, Peers: peers}
-	if s.older {
-		cfg.Backend = olderNode{m, m}
-	}
 	var err error
 	if m.addr, m.kill, err = start(addr, cfg); err != nil {
 		s.Fatal(err)
@@ -120,13 +102,16 @@ func (s *hintScene) restoreElsewhere() {
 	s.hinted.failNext()
 }
 
-// intercept delays each request for an ID, and fails one if failIDRequest is set.
+// intercept delays each request for an ID, and fails it according to failIDRequest and deniesID.
 func (s *hintScene) intercept(ctx context.Context, method string, req, resp any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
 	opts ...grpc.CallOption) error {
 	if method == semav1.Sema_Status_FullMethodName {
 		time.Sleep(time.Millisecond) // virtual
 		if s.failIDRequest.Swap(false) {
 			return status.Error(codes.Unavailable, "connection reset")
+		}
+		if _, denies := s.deniesID.Load(strings.TrimPrefix(conn.Target(), "passthrough:///")); denies {
+			return wire.ErrorToStatus(sema.ErrDenied)
 		}
 	}
 	return invoke(ctx, method, req, resp, conn, opts...)
@@ -254,36 +239,29 @@ func TestHintsStayInTheCluster(t *testing.T) {
 			}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			forHintScenes(t, false, test)
-			forHintScenes(t, true, test)
-		})
+		t.Run(name, func(t *testing.T) { forHintScenes(t, test) })
 	}
 }
 
-func TestHintsOfOlderNodesWithoutReadPermission(t *testing.T) {
-	t.Run("the leader withholds its ID", func(t *testing.T) {
-		forHintScenes(t, true, func(s *hintScene) {
-			s.hinted.id.Store(withoutRead)
-			s.expectStay()
-			s.expectOneWarning("upgrade it")
+func TestHintIsNotFollowedIfClusterIDIsDenied(t *testing.T) {
+	for name, deny := range map[string]struct{ endpoint, hinted bool }{
+		"by the endpoint": {endpoint: true},
+		"by the leader":   {hinted: true},
+		"by both":         {endpoint: true, hinted: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forHintScenes(t, func(s *hintScene) {
+				if deny.endpoint {
+					s.deniesID.Store(s.endpoint.addr, true)
+				}
+				if deny.hinted {
+					s.deniesID.Store(s.hinted.addr, true)
+				}
+				s.expectStay()
+				s.expectOneWarning(sema.ErrDenied.Error())
+			})
 		})
-	})
-	t.Run("both withhold it", func(t *testing.T) {
-		forHintScenes(t, true, func(s *hintScene) {
-			s.endpoint.id.Store(withoutRead)
-			s.hinted.id.Store(withoutRead)
-			s.expectMove()
-		})
-	})
-	t.Run("a known ID stays valid", func(t *testing.T) {
-		forHintScenes(t, true, func(s *hintScene) {
-			s.expectMove()
-			s.endpoint.id.Store(withoutRead)
-			s.replaceHinted("other")
-			s.expectStay()
-		})
-	})
+	}
 }
 
 func TestNoKindOfCallReachesAnotherCluster(t *testing.T) {
@@ -303,7 +281,7 @@ func TestNoKindOfCallReachesAnotherCluster(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			forHintScenes(t, false, func(s *hintScene) {
+			forHintScenes(t, func(s *hintScene) {
 				s.expectMove()
 				lock(s.T, s.client, "held", client.LockOptions{})
 				s.endpoint.kill()
@@ -323,7 +301,7 @@ func TestNoKindOfCallReachesAnotherCluster(t *testing.T) {
 }
 
 func TestConfiguredEndpointsAreNotChecked(t *testing.T) {
-	forHintScenes(t, false, func(s *hintScene) {
+	forHintScenes(t, func(s *hintScene) {
 		s.client = dial(s, s.endpoint.addr, s.hinted.addr)
 		s.expectMove()
 		if requests := s.endpoint.idRequests.Load() + s.hinted.idRequests.Load(); requests > 0 {
@@ -335,7 +313,7 @@ func TestConfiguredEndpointsAreNotChecked(t *testing.T) {
 func anyToken() (string, error) { return "token", nil }
 
 func TestClientWithTokenStaysAtLocalProxy(t *testing.T) {
-	forHintScenes(t, false, func(s *hintScene) {
+	forHintScenes(t, func(s *hintScene) {
 		s.hinted = s.serve("home", "example.com:0", nil)
 		s.endpoint.follow(serve(s, nil).addr, s.hinted.addr)
 		s.client = dialWith(s, client.Config{Endpoints: []string{s.endpoint.addr}, TokenSource: anyToken, Logger: warningsTo(&s.log)})

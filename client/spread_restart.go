@@ -44,7 +44,7 @@ func (p workerProcess) tag() string {
 
 var tagPattern = regexp.MustCompile(`@([0-9a-f]{1,8})\.([1-9][0-9]{0,8})\.([0-9a-f]{1,8})$`)
 
-// processOf returns the process in a member's owner. It is unknown for the workers of older releases.
+// processOf returns the process in a member's owner. It is unknown if the owner has no tag.
 func processOf(member string) workerProcess {
 	match := tagPattern.FindStringSubmatch(member)
 	if match == nil {

@@ -67,7 +67,7 @@ func TestSpreadWaitsOnlyForCrashedMemberOfItsHost(t *testing.T) {
 		"running process": {tag: tagOf(1)},
 		"this process":    {tag: client.ThisProcessTag()},
 		"another host":    {tag: fmt.Sprintf("@00.%d.00", os.Getpid())},
-		"older release":   {},
+		"no tag":          {},
 		"single crash":    {tag: tagOf(os.Getpid()), isOld: true},
 		"no other member": {tag: tagOf(os.Getpid()), isAlone: true},
 	} {

@@ -115,7 +115,7 @@ func (c *caller) survey(ctx context.Context, views []view) []view {
 					return err
 				}
 				resp, err := sc.Status(ctx, &semav1.StatusRequest{}, opts...)
-				v.ClusterStatus = markNonMembers(wire.StatusFromWire(resp))
+				v.ClusterStatus = wire.StatusFromWire(resp)
 				return err
 			})
 			if !v.failed() {
@@ -132,16 +132,15 @@ func (c *caller) survey(ctx context.Context, views []view) []view {
 func combine(views []view) (_ sema.ClusterStatus, source *node) {
 	valid := slices.DeleteFunc(slices.Clone(views), view.failed)
 	rank := func(v view) []uint64 {
-		var endpoints, leaderTerm, reachable, versions uint64
+		var endpoints, leaderTerm, reachable uint64
 		for _, other := range valid {
 			endpoints += count(v.ClusterID != "" && other.ClusterID == v.ClusterID)
 		}
 		for _, n := range v.Nodes {
 			leaderTerm = max(leaderTerm, count(n.Leader)*n.Term)
 			reachable += count(n.Err == "")
-			versions += count(n.Version != "") // older nodes drop the versions of their peers
 		}
-		return []uint64{endpoints, leaderTerm, reachable, versions}
+		return []uint64{endpoints, leaderTerm, reachable}
 	}
 	best := slices.MaxFunc(valid, func(a, b view) int { return slices.Compare(rank(a), rank(b)) })
 	st := best.ClusterStatus

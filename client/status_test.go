@@ -116,57 +116,6 @@ func TestStatusCombinesViews(t *testing.T) {
 	}
 }
 
-// Earlier versions report no member names, and identify a member only by its ID.
-func TestStatusOfEarlierVersionsShowsNoEmptyDiskAsHealthyVoter(t *testing.T) {
-	leader := sema.NodeStatus{ID: "n1", State: "leader", Leader: true, Voter: true, Term: 2}
-	survivor := sema.NodeStatus{ID: "n1", State: "candidate", Voter: true, Term: 2}
-	lost := sema.NodeStatus{ID: "n2", State: "unreachable", Voter: true, Err: "gone"}
-	empty := func(term uint64, voter bool) sema.NodeStatus {
-		return sema.NodeStatus{ID: "n2", State: "follower", Voter: voter, Term: term}
-	}
-	view := func(cluster string, nodes ...sema.NodeStatus) sema.ClusterStatus {
-		return sema.ClusterStatus{ClusterID: cluster, Nodes: nodes}
-	}
-	for name, views := range map[string][]sema.ClusterStatus{
-		"it tries to bootstrap":                    {view("", empty(1, true))},
-		"it waits to join":                         {view("A", empty(0, false)), view("A", leader, lost)},
-		"it waits to join, and there is no leader": {view("A", empty(0, false)), view("A", survivor, lost)},
-		"the leader reaches it":                    {view("A", leader, empty(0, true))},
-		"the leader reaches it after it restarted": {view("A", leader, empty(1, true))},
-	} {
-		t.Run(name, func(t *testing.T) {
-			runVirtual(t, func(t *testing.T) {
-				var endpoints []string
-				for _, st := range views {
-					addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "test", Backend: &statusNode{status: st}})
-					if err != nil {
-						t.Fatal(err)
-					}
-					t.Cleanup(kill)
-					endpoints = append(endpoints, addr)
-				}
-				st, err := dialWith(t, client.Config{Endpoints: endpoints}).Status(withTimeout(t, time.Minute))
-				if members := views[len(views)-1].Nodes; err != nil || len(st.Nodes) != len(members) {
-					t.Fatalf("got %+v, %v, want %d nodes", st, err, len(members))
-				}
-				if n := st.Nodes[len(st.Nodes)-1]; n.Voter && n.Err == "" {
-					t.Errorf("got the healthy voter %+v", n)
-				}
-			})
-		})
-	}
-}
-
-// statusNode always reports the same status.
-type statusNode struct {
-	fakenode.Node
-	status sema.ClusterStatus
-}
-
-func (n *statusNode) Status(context.Context, wire.StatusRequest) (sema.ClusterStatus, error) {
-	return n.status, nil
-}
-
 func TestStatusWaitsOneTryForSilentEndpoints(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
 		c := dialWith(t, client.Config{Endpoints: []string{silentAddr(t), silentAddr(t), serve(t, nil).addr}})

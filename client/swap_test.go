@@ -78,7 +78,7 @@ func TestCanceledSwapIsNotSent(t *testing.T) {
 	})
 }
 
-// nodeWithoutSwap rejects every call of a multiplexed stream, as an older node rejects a Swap.
+// nodeWithoutSwap rejects every call of a multiplexed stream, as a node rejects a method that it lacks.
 type nodeWithoutSwap struct {
 	semav1.UnimplementedSemaServer
 	calls atomic.Int32

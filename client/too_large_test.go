@@ -1,7 +1,6 @@
 package client_test
 
 import (
-	"cmp"
 	"context"
 	"strings"
 	"testing"
@@ -16,7 +15,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// unboundedNode does not limit its responses in bytes, like a node of an older version.
+// unboundedNode does not limit its responses in bytes.
 type unboundedNode struct {
 	semav1.UnimplementedSemaServer
 	semav1.UnimplementedWatcherServer
@@ -30,10 +29,6 @@ func heavyInfos(n uint32) (infos []*semav1.Info) {
 	return infos
 }
 
-func (unboundedNode) List(_ context.Context, m *semav1.ListRequest) (*semav1.ListResponse, error) {
-	return &semav1.ListResponse{Infos: heavyInfos(min(30, cmp.Or(m.GetPageSize(), sema.DefaultPageSize))), NextPageToken: "a"}, nil
-}
-
 // Get fails as it does on a follower whose leader's response is too large.
 func (unboundedNode) Get(context.Context, *semav1.GetRequest) (*semav1.GetResponse, error) {
 	cause := status.Error(codes.ResourceExhausted, "grpc: received message larger than max (5000000 vs. 4194304)")
@@ -44,7 +39,7 @@ func (unboundedNode) Watch(_ *semav1.WatchRequest, stream grpc.ServerStreamingSe
 	return stream.Send(&semav1.WatchResponse{Semaphores: []*semav1.Semaphore{{Name: "a", Holders: heavyInfos(30)}}})
 }
 
-func TestOversizedResponsesOfOlderNodes(t *testing.T) {
+func TestOversizedResponsesAreNotBlamedOnProxy(t *testing.T) {
 	testutil.Slow(t)
 	runVirtual(t, func(t *testing.T) {
 		server := grpc.NewServer()
@@ -53,9 +48,6 @@ func TestOversizedResponsesOfOlderNodes(t *testing.T) {
 		c := dial(t, serveGRPC(t, server))
 		ctx := withTimeout(t, testutil.Timeout)
 
-		if page, err := c.List(ctx, sema.ListRequest{}); err != nil || len(page.Infos) == 0 || page.Next == "" {
-			t.Errorf("List returned %d names and %v, want a smaller page", len(page.Infos), err)
-		}
 		check := func(method string, err error) {
 			if err == nil || !strings.HasPrefix(err.Error(), "message too large") || strings.Contains(err.Error(), "proxy") {
 				t.Errorf("%s: got %v, want an error about the message size", method, err)

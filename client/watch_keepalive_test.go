@@ -72,10 +72,10 @@ func TestWatchReplacesSilentStream(t *testing.T) {
 
 func TestIdleWatchYieldsNothing(t *testing.T) {
 	for what, connect := range map[string]func(*testing.T) *client.Client{
-		"current node": func(t *testing.T) *client.Client { return dial(t, serve(t, nil).addr) },
-		"older node": func(t *testing.T) *client.Client {
+		"direct": func(t *testing.T) *client.Client { return dial(t, serve(t, nil).addr) },
+		"proxy removes metadata": func(t *testing.T) *client.Client {
 			return dialInterceptingWatches(t, func(ctx context.Context, open openWatchFunc) (grpc.ClientStream, error) {
-				return open(metadata.NewOutgoingContext(ctx, nil)) // an older node ignores the request for keepalives
+				return open(metadata.NewOutgoingContext(ctx, nil)) // drops the request for keepalives
 			})
 		},
 		"in-process node": func(t *testing.T) *client.Client {

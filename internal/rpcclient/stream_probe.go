@@ -21,7 +21,6 @@ type liveness struct {
 	silence   time.Duration
 	heardAtID uint64        // the stream's lastID when that message arrived
 	probeDue  bool          // the next message must include a probe
-	charged   bool          // the node is older, and counts probes toward the caller's request rate
 	resume    chan struct{} // not nil while the monitor waits for the next call
 }
 
@@ -39,9 +38,6 @@ func (s *Stream) mayBeProxied() bool { return s.nodeConn != nil && !s.forwards }
 // readHeader processes the response header of a stream that has received a message.
 func (cs *clientStream) readHeader(st grpc.ClientStream) {
 	header, _ := st.Header() // it preceded the message
-	cs.stream.mu.Lock()
-	cs.liveness.charged = len(header[wire.FreeProbesKey]) == 0
-	cs.stream.mu.Unlock()
 	nodeconn.DetectProxy(cs.stream.nodeConn.Conn, header)
 }
 
@@ -72,13 +68,12 @@ func (cs *clientStream) expectsMessage() bool {
 	return len(cs.open) > 0 || cs.liveness.heardAtID != cs.lastID
 }
 
-// awaitCalls blocks while the stream is idle. It returns false if the stream has ended or must not be probed.
+// awaitCalls blocks while the stream is idle. It returns false if the stream has ended.
 func (cs *clientStream) awaitCalls() bool {
 	cs.stream.mu.Lock()
-	charged := cs.liveness.charged
-	if charged || cs.expectsMessage() {
+	if cs.expectsMessage() {
 		cs.stream.mu.Unlock()
-		return !charged
+		return true
 	}
 	resume := make(chan struct{})
 	cs.liveness.resume = resume
@@ -98,7 +93,7 @@ func (cs *clientStream) checkSilence(timeout time.Duration) (pause time.Duration
 	cs.stream.mu.Lock()
 	defer cs.stream.mu.Unlock()
 	l := &cs.liveness
-	if l.charged || !cs.expectsMessage() {
+	if !cs.expectsMessage() {
 		return retry.CheckInterval
 	}
 	if cs.mayBeFull() {
