@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from contextlib import suppress
 
 from semanode import _assignment
 from semanode._backend import Backend, Request
 from semanode._blocks._loss import LossEvent
-from semanode._errors import InvalidRequest
 from semanode._leases._deadline import Deadline
 from semanode._runtime import _clock, _native, _timeouts
 from semanode._runtime._promise import Promise
@@ -55,9 +53,7 @@ class GroupView:
             self._workers = workers
 
     async def _seems_unchanged(self, backend: Backend) -> bool:
-        with suppress(InvalidRequest):  # an older node has no stale reads
-            return await self._read_workers(backend, stale=True) == self._workers
-        return False
+        return await self._read_workers(backend, stale=True) == self._workers
 
     async def _read_workers(self, backend: Backend, *, stale: bool) -> set[str]:
         group = await backend.get(self._group, 0, stale=stale)

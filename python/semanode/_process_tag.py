@@ -45,7 +45,7 @@ def own() -> ProcessTag | None:
 
 
 def parse(owner: str) -> ProcessTag | None:
-    """Return the tag in a member's owner. The members of older clients have none."""
+    """Return the tag in a member's owner, or None if it has none."""
     match = _OWNER.fullmatch(owner)
     if not match:
         return None

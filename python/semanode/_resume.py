@@ -27,7 +27,6 @@ class ResumedLock(Lock):
 
     def __init__(self, client: _Client, options: Options, token: int) -> None:
         super().__init__(client, options)
-        # An older worker would drop an unknown field of the pickled options, and then acquire the lock.
         self._token = token
 
     def __reduce__(self) -> tuple[Any, ...]:

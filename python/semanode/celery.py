@@ -83,8 +83,8 @@ class BeatMixin:
 def _lock_run(client: Client, name: str, run: _Run) -> Iterator[None]:
     """Hold the locks for sending a run, or raise LockHeld if another replica has sent it or is about to.
 
-    The entry lock is `name`, and a schedule lock is `name/VERSION`. Both names must stay: 94fc6ebe takes only the
-    entry lock, and 2e654401 takes both. After a send, one of the two stays held as its record.
+    The entry lock is `name`, and a schedule lock is `name/VERSION`. After a send, one of the two stays held as its
+    record. Both names must stay, because the replicas of the previous release take them too.
     """
     entry_name = _valid_name(name)
     hold = min(run.hold, _MAX_HOLD)
@@ -118,7 +118,7 @@ def _earlier_schedule_locks(client: Client, name: str, own: Hold) -> list[tuple[
     found = []
     for state in states:
         for holder in state.holders:
-            version = _version_in(holder.owner) or holder.name[-_DIGEST_LENGTH:]  # 2e654401 does not tag this owner
+            version = _version_in(holder.owner)
             same_entry = holder.name == _valid_name(f"{name}/{version}")
             if same_entry and holder.token < own.token and not holder.expired:
                 found.append((holder, version))
@@ -138,7 +138,7 @@ def _was_rescheduled(client: Client, name: str, run: _Run, holder: Hold | None, 
 
 
 def _version_in(owner: str) -> str:
-    """Return the version of the schedule in a lock's owner. It is empty for a replica of 94fc6ebe."""
+    """Return the version of the schedule in a lock's owner. It is empty if the owner has no tag."""
     return owner.partition(_OWNER_TAG)[2]
 
 
@@ -173,21 +173,18 @@ class _Run:
         """
         schedule = self._schedule
         hold = holder.terms.at_least
-        if version == self.version or not hold or not holder.created_at or not own.created_at:
+        has_other_version = version not in ("", self.version)
+        if not has_other_version or not hold or not holder.created_at or not own.created_at:
             return False
-        sent = holder.created_at + (_MAX_SKEW / 2 if version else _MAX_SKEW)  # at the latest
+        sent = holder.created_at + _MAX_SKEW / 2  # at the latest
         if self.suffix:
             return self._crontab_was_due_since(sent, hold)
         if hasattr(schedule, "clocked_time"):  # it is due only once, so a skipped run would never be made up for
-            return bool(version) or _is_later(schedule.clocked_time, sent)
+            return True
         if self._start_time and _is_later(self._start_time, sent):
             return True
         if hasattr(schedule, "event"):  # look for a solar event after the holder's
             return bool(schedule.remaining_estimate(sent) <= timedelta())
-        # The periods of a subclass may vary, so only a version shows that its schedule has changed.
-        plain = type(schedule).__module__ == "celery.schedules"
-        if not version and not plain:
-            return False
         suppresses_a_run = hold > self.hold / _HELD_SHARE
         own_lock_would_have_ended = own.created_at - holder.created_at >= self.hold
         return suppresses_a_run and own_lock_would_have_ended

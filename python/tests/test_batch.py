@@ -77,12 +77,12 @@ async def test_each_call_of_a_batch_gets_its_own_result() -> None:
     assert only.times("batch") == [0, 0] and len(only.times("acquire")) == 3
 
 
-@pytest.mark.parametrize(("leader", "count"), [("self", 1), ("", 10)], ids=["lone call", "older node"])
+@pytest.mark.parametrize(("leader", "count"), [("self", 1), ("", 10)], ids=["lone call", "no Sema-Leader"])
 @in_virtual_time
 async def test_call_uses_its_own_route(leader: str, count: int) -> None:
     """A lone call, and any call to a node without `Sema-Leader`, is sent singly.
 
-    Motivation: older nodes have no batches.
+    Motivation: a proxy that removes the header may not forward batches either.
     """
     async with connected(only := FakeNode(node().reply, leader=leader)) as backend:
         await burst(backend, count)
@@ -250,12 +250,12 @@ async def test_batches_keep_all_locks_across_an_outage() -> None:
 
 @pytest.mark.parametrize("order", [1, -1])
 @in_virtual_time
-async def test_renewals_fail_over_between_older_and_newer_nodes(order: int) -> None:
+async def test_renewals_fail_over_between_nodes_with_and_without_batches(order: int) -> None:
     first, second = node(touch=lambda: success(0 if now() < 15 else NEVER)), node()
-    older, newer = [first, second][::order]
-    newer.leader = "other"
+    single, batching = [first, second][::order]
+    batching.leader = "other"
     assert await count_kept(first, second, count=20) == 20
-    assert newer.times("batch") and len(older.times("batch")) <= 2
+    assert batching.times("batch") and len(single.times("batch")) <= 2
 
 
 @pytest.mark.parametrize(

@@ -18,7 +18,7 @@ FAILURES: dict[str, Reply] = {
     "closed": (0, 0, b""),
     "502": (0.01, 502, b"<html>"),
     "missing error page": (0.01, 404, b"<html>"),
-    "older node": rejection(0.01, 404, "NO_SUCH_PATH"),
+    "unknown path": rejection(0.01, 404, "NO_SUCH_PATH"),
 }
 
 

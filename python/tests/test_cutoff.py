@@ -7,7 +7,7 @@ import queue
 from datetime import timedelta
 
 import pytest
-from scripted import ScriptedNode, error
+from scripted import ScriptedNode
 from support import PATIENCE, Network, eventually, held_elsewhere, on_io_thread, wait_until
 
 import semanode
@@ -155,17 +155,6 @@ def test_reentry_cannot_shorten_the_maximum(client: semanode.Client) -> None:
 def test_invalid_maximum_is_rejected(client: semanode.Client, at_most) -> None:
     with pytest.raises(semanode.InvalidRequest, match="at_most"):
         client.lock("a", at_most=at_most)
-
-
-@pytest.mark.parametrize(("field", "options"), [("atMost", {"at_most": 1}), ("also", {"also": ["b"]})])
-@pytest.mark.parametrize("text", ["there is no field", "unknown field"])
-async def test_older_node_causes_an_upgrade_error(field: str, options: dict, text: str) -> None:
-    rejection = 400, {"error": {"code": "INVALID", "message": f'{text} "{field}": want name', "field": field}}
-    async with ScriptedNode(rejection, error(404, "NO_SUCH_PATH")) as node, semanode.Client(node.address) as client:
-        with pytest.raises(semanode.Upgrading, match="upgrade all nodes"):
-            await client.lock("a", **options).acquire_async()
-        with pytest.raises(semanode.Upgrading, match="does not support revocation"):
-            await client.revoke("a", 1)
 
 
 async def test_acquire_that_the_node_cuts_off_is_undone_and_not_repeated() -> None:

@@ -180,10 +180,10 @@ def test_interrupt_at_any_line_of_a_request_would_omit_the_token(
     assert ("BlockingConnection.exchange" in functions) == sends_directly
 
 
-def test_pickle_has_a_plain_token_for_older_releases() -> None:
-    data = pickle.dumps(Client(token=TOKEN))
-    assert b"_secret" not in data
-    assert pickle.loads(data)._target.token == TOKEN
+def test_pickled_client_keeps_its_token() -> None:
+    copy = pickle.loads(pickle.dumps(Client(token=TOKEN)))
+    assert copy._target.token == TOKEN
+    assert TOKEN not in repr(copy._target.token)
 
 
 def test_token_may_be_an_enum_member() -> None:

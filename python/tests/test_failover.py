@@ -40,8 +40,8 @@ async def test_failed_watch_counts_against_its_node_unless_it_is_a_hint(hint: bo
 
 
 @in_virtual_time
-async def test_error_page_of_a_proxy_does_not_make_its_node_an_older_one() -> None:
-    """A 5xx response without `Sema-Leader` does not mark its node as an older one.
+async def test_error_page_of_a_proxy_does_not_turn_off_batches() -> None:
+    """A 5xx response without `Sema-Leader` does not count as a node's response without that header.
 
     Motivation: a proxy's error page would turn off batches.
     """

@@ -72,8 +72,8 @@ class Member:
     """A node that forwards waits to the leader."""
 
     leader: Leader
-    kind: str = "current"
-    """Or "older", which sends no heartbeats, or "buffered", whose proxy holds them back until the result."""
+    kind: str = "direct"
+    """Or "stripped", whose proxy removes the request for heartbeats, or "buffered", whose proxy delays them."""
     delay: float = 0
     """The time that its output takes to reach the client."""
     frozen: bool = False
@@ -120,7 +120,7 @@ class Member:
         result = asyncio.ensure_future(self.leader.wait(self, int(fields["wait"].removesuffix("ms")) / 1000))
         asyncio.current_task().add_done_callback(lambda _: result.cancel())  # after a disconnect
         await asyncio.wait([result], timeout=0.25)
-        if result.done() or self.kind == "older" or b"Sema-Heartbeat: 1\r\n" not in head:
+        if result.done() or self.kind == "stripped" or b"Sema-Heartbeat: 1\r\n" not in head:
             write(self._plain(*await result))
             return
         write(self._head(200) + STREAM_HEAD)  # even a proxy that buffers the body may pass on the head
@@ -193,7 +193,7 @@ async def test_waiter_leaves_a_frozen_node_without_probes(balanced: bool, after:
 
     Motivation: behind a load balancer, a probe reaches another node than the wait.
     """
-    leader, members = cluster_of("current", "current", "current")
+    leader, members = cluster_of("direct", "direct", "direct")
     async with standby(*addresses_of(members, balanced=balanced)):
         await asyncio.sleep(after)
         frozen = leader.member
@@ -211,7 +211,7 @@ async def test_wait_that_is_sent_to_a_frozen_node_is_repeated_whatever_probes_wo
 
     Motivation: the wait was sent to a node that was already frozen.
     """
-    leader, (first, second, healthy) = cluster_of("current", "current", "current")
+    leader, (first, second, healthy) = cluster_of("direct", "direct", "direct")
     balancer = Address(first)
     async with standby(balancer):
         await asyncio.sleep(5)
@@ -226,7 +226,7 @@ async def test_overdue_wait_is_closed_once_its_repeat_has_a_heartbeat() -> None:
 
     Motivation: waits with the same attempt displace each other at the leader.
     """
-    _, members = cluster_of("current", "current")
+    _, members = cluster_of("direct", "direct")
     async with standby(balancer := Address(*members)):
         await asyncio.sleep(5)
         members[0].frozen = True
@@ -240,7 +240,7 @@ async def test_repeat_does_not_use_an_idle_connection() -> None:
 
     Motivation: behind a load balancer, they may lead to the frozen node.
     """
-    leader, (frozen, healthy) = cluster_of("current", "current")
+    leader, (frozen, healthy) = cluster_of("direct", "direct")
     balancer = Address(frozen)
     async with connected(balancer) as backend:
         await asyncio.gather(*(backend.undo("a", Attempt("c", 1, 1)) for _ in range(5)))
@@ -253,7 +253,7 @@ async def test_repeat_does_not_use_an_idle_connection() -> None:
         await waiter
 
 
-@pytest.mark.parametrize("kind", ["current", "older", "buffered"])
+@pytest.mark.parametrize("kind", ["direct", "stripped", "buffered"])
 @in_virtual_time
 async def test_waiter_leaves_a_node_without_a_leader(kind: str) -> None:
     """A waiter leaves a node that reports no leader.
@@ -273,7 +273,7 @@ async def test_waiter_does_not_hurry_between_nodes_without_a_leader() -> None:
 
     Motivation: during an election, no node has a leader.
     """
-    leader, members = cluster_of("current", "current", "current")
+    leader, members = cluster_of("direct", "direct", "direct")
     for member in members:
         member.has_leader = False
     async with standby(Address(*members)):
@@ -281,13 +281,13 @@ async def test_waiter_does_not_hurry_between_nodes_without_a_leader() -> None:
         assert len(leader.waits) == 10
 
 
-@pytest.mark.parametrize("kind", ["older", "buffered"])
+@pytest.mark.parametrize("kind", ["stripped", "buffered"])
 @pytest.mark.parametrize("after", [5, 20.1, 45])
 @in_virtual_time
 async def test_probes_replace_missing_heartbeats(kind: str, after: float) -> None:
     """Until a wait can rely on heartbeats, the client probes its node every second.
 
-    Motivation: older nodes send no heartbeats, and some proxies buffer them.
+    Motivation: some proxies remove the request for heartbeats, and others buffer them.
     """
     leader, members = cluster_of(kind, kind)
     async with standby(*addresses_of(members, balanced=False)):
@@ -310,7 +310,7 @@ async def test_buffered_heartbeat_of_a_short_wait_earns_no_trust() -> None:
     assert len(leader.waits) == 2
 
 
-@pytest.mark.parametrize("kind", ["current", "older", "buffered"])
+@pytest.mark.parametrize("kind", ["direct", "stripped", "buffered"])
 @in_virtual_time
 async def test_waiter_leaves_a_slow_node_before_it_freezes(kind: str) -> None:
     """A sign of life counts from when it was sent.
@@ -338,7 +338,7 @@ async def test_waiter_settles_if_all_nodes_become_slow(balanced: bool, delay: fl
 
     Motivation: if all nodes are slow, the waiter would move every 1.9 s.
     """
-    leader, members = cluster_of("current", "current", "current")
+    leader, members = cluster_of("direct", "direct", "direct")
     async with standby(*addresses_of(members, balanced=balanced)):
         await asyncio.sleep(5)
         for member in members:
@@ -348,7 +348,7 @@ async def test_waiter_settles_if_all_nodes_become_slow(balanced: bool, delay: fl
         assert sum(stay for stay in stays if stay > 10) > 40
 
 
-@pytest.mark.parametrize("kind", ["current", "older", "buffered"])
+@pytest.mark.parametrize("kind", ["direct", "stripped", "buffered"])
 @in_virtual_time
 async def test_idle_standby_sends_one_wait_in_20_seconds(kind: str) -> None:
     leader, members = cluster_of(kind, kind, kind)
@@ -357,13 +357,13 @@ async def test_idle_standby_sends_one_wait_in_20_seconds(kind: str) -> None:
         assert len(leader.waits) == 10
 
 
-@pytest.mark.parametrize("other", ["older", "buffered"])
+@pytest.mark.parametrize("other", ["stripped", "buffered"])
 @pytest.mark.parametrize("period", [1, 2, 3])
 @in_virtual_time
 async def test_mixed_versions_cost_two_repeats_per_minute(other: str, period: int) -> None:
     """The kind of node changes between requests, as behind a balancer that routes each request on its own."""
-    leader, (member,) = cluster_of("current")
-    kinds = itertools.cycle(["current"] * period + [other] * period)
+    leader, (member,) = cluster_of("direct")
+    kinds = itertools.cycle(["direct"] * period + [other] * period)
     async with standby(Address(member)):
         for _ in range(30):
             member.kind = next(kinds)
@@ -372,16 +372,16 @@ async def test_mixed_versions_cost_two_repeats_per_minute(other: str, period: in
         assert leader.overlap < 0.01
 
 
-@pytest.mark.parametrize("kind", ["older", "buffered"])
+@pytest.mark.parametrize("kind", ["stripped", "buffered"])
 @in_virtual_time
 async def test_waiter_repeats_two_waits_when_its_address_stops_delivering_heartbeats(kind: str) -> None:
     """A wait that lacks its expected first heartbeat is closed when it is repeated. The second such wait of a call
     also ends the trust in the address's heartbeats.
 
-    Motivation: the address now leads to an older node or a buffering proxy, whose result would take 20 s, or
+    Motivation: the address now leads to a proxy that withholds heartbeats, whose result would take 20 s, or
     connecting has become slow.
     """
-    leader, (member,) = cluster_of("current")
+    leader, (member,) = cluster_of("direct")
     async with standby(Address(member)):
         await asyncio.sleep(19)
         member.kind = kind
@@ -393,7 +393,7 @@ async def test_waiter_repeats_two_waits_when_its_address_stops_delivering_heartb
 @pytest.mark.parametrize("handshake", [2.2, 5])
 @in_virtual_time
 async def test_waiter_settles_at_a_trusted_address_with_slow_connections(handshake: float) -> None:
-    leader, members = cluster_of("current")
+    leader, members = cluster_of("direct")
     request = Request("a", "me", timedelta(seconds=30))
     async with connected(address := Address(*members)) as backend:
         await backend.acquire(request, Attempt("c", 1, 1), 2)
@@ -416,7 +416,7 @@ async def test_denial_by_the_token_function_is_no_lasting_sign_of_life() -> None
     async def deny(urgent: bool) -> str:
         raise semanode.Denied("the vault is sealed")
 
-    leader, members = cluster_of("older", "older")
+    leader, members = cluster_of("stripped", "stripped")
     async with connected(*addresses_of(members, balanced=False)) as backend:
         request = Request("a", "me", timedelta(seconds=30))
         waiter = asyncio.create_task(backend.acquire(request, Attempt("c", 1, 1, queued=True), 20))
@@ -434,23 +434,23 @@ async def test_denial_by_the_token_function_is_no_lasting_sign_of_life() -> None
 async def test_late_result_without_heartbeats_delays_trust() -> None:
     """A late result without heartbeats, or a late first heartbeat, ends the trust in an address's heartbeats for 60 s.
 
-    Motivation: a load balancer also leads to older nodes.
+    Motivation: a load balancer also leads to a proxy that withholds heartbeats.
     """
-    leader, (member,) = cluster_of("older")
+    leader, (member,) = cluster_of("stripped")
     async with standby(Address(member)):
         await asyncio.sleep(19)
-        for member.kind in "current", "older":
+        for member.kind in "direct", "stripped":
             await asyncio.sleep(20)
         assert len(leader.waits) == 3
 
 
 @in_virtual_time
-async def test_trust_returns_after_an_upgrade() -> None:
-    leader, (member, healthy) = cluster_of("older", "current")
+async def test_trust_returns_when_heartbeats_arrive_again() -> None:
+    leader, (member, healthy) = cluster_of("stripped", "direct")
     balancer = Address(member)
     async with standby(balancer):
         await asyncio.sleep(30)
-        member.kind = "current"
+        member.kind = "direct"
         await asyncio.sleep(89.9)
         member.delay = NEVER  # the next request reaches the leader, and gets no heartbeat
         balancer.rotation = itertools.repeat(healthy)
@@ -459,7 +459,7 @@ async def test_trust_returns_after_an_upgrade() -> None:
 
 @in_virtual_time
 async def test_heartbeat_counts_as_the_first_contact(warnings: Warnings) -> None:
-    _, members = cluster_of("current")
+    _, members = cluster_of("direct")
     async with standby(Address(*members)):
         await asyncio.sleep(10)
     assert not warnings
@@ -472,7 +472,7 @@ def grant(token: int) -> bytes:
 
 async def tokens_from(*bodies: bytes, calls: int = 1) -> tuple[list[int], int]:
     """Respond to waits with these streams. Return the tokens that the calls get, and the number of connections."""
-    _, (member,) = cluster_of("current")
+    _, (member,) = cluster_of("direct")
     member.stream = iter(bodies).__next__
     tokens = []
     async with connected(address := Address(member)) as backend:

@@ -152,10 +152,10 @@ async def test_short_pages_are_joined_with_their_summaries_and_gaps() -> None:
     assert query == {"prefix": "a", "stale": "true", "pageSize": "1", "pageToken": "p3", **times}
 
 
-async def test_older_node_raises_upgrading() -> None:
+async def test_unknown_path_raises_upgrading() -> None:
     async with ScriptedNode(error(404, "NO_SUCH_PATH")) as node, semanode.Client(node.address) as client:
         for call in client.history, client.rank, client.deadlocks:
-            with pytest.raises(semanode.Upgrading, match="upgrade all nodes"):
+            with pytest.raises(semanode.Upgrading):
                 await call()
 
 

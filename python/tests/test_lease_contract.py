@@ -284,7 +284,7 @@ async def test_slow_cluster_serves_a_waiter_that_settles_at_one_node(size: int, 
     assert not [at for each in nodes for at in each.times("acquire") if delay + 4 < at < 20]
 
 
-@pytest.mark.parametrize("first", [refusal(20), rejection(20)], ids=["confirmed", "rejected by an older node"])
+@pytest.mark.parametrize("first", [refusal(20), rejection(20)], ids=["confirmed", "rejected after a wait"])
 @in_virtual_time
 async def test_waiter_leaves_a_full_node_at_once(first: Reply, monkeypatch: pytest.MonkeyPatch) -> None:
     """A renewal or a queued waiter continues at the next node if one is full.
@@ -398,14 +398,3 @@ async def test_grant_that_cannot_be_confirmed_in_time_is_undone() -> None:
         assert now() == pytest.approx(5.5)
         await asyncio.sleep(30)
         assert only.requests[-1][1] == "release"
-
-
-@in_virtual_time
-async def test_late_refusal_does_not_hide_the_grant_of_a_later_try() -> None:
-    """A refusal is not final while a later try is open.
-
-    Motivation: an older node does not record the refusal, so the other try could still acquire the lock.
-    """
-    async with connected(node(acquire=lambda: refusal(2.5)), node(acquire=delays(1))) as backend:
-        async with semanode.Client(backend=backend).lock("a", wait=0):
-            assert now() > 3

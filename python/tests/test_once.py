@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import contextvars
 import dataclasses
 import functools
-import hashlib
 import inspect
 import itertools
 import logging
@@ -187,38 +185,12 @@ def test_beat_holds_an_interval_for_most_of_its_period(
     assert ("exceeds 7 days" in caplog.text) == (period > 7 * 86400)
 
 
-class ReleasedMixin:
-    """Takes the lock that the BeatMixin of 94fc6ebe takes."""
+class SingleLockMixin:
+    """A model for intervals that never change: one lock for each entry, with a minimum hold time."""
 
     def apply_entry(self: Any, entry: Any, producer: Any = None) -> None:
-        schedule, name = entry.schedule, f"beat/{entry.name}"
-        if hasattr(schedule, "remaining_delta"):
-            now, delta, _ = schedule.remaining_delta(schedule.now())
-            end = (now + delta).astimezone(UTC)
-            name, hold = f"{name}/until-{end:%Y-%m-%dT%H:%MZ}", end - now + timedelta(minutes=1)
-        else:
-            hold = timedelta(seconds=0.9 * schedule.is_due(entry.last_run_at)[1])
-        self.sema_client.once(lambda _: name, at_least=min(hold, timedelta(days=7)))(super().apply_entry)(entry)
-
-
-class DigestMixin:
-    """Takes the locks that the BeatMixin of 2e654401 takes for an interval, unless the holder is of 94fc6ebe."""
-
-    def apply_entry(self: Any, entry: Any, producer: Any = None) -> None:
-        interval = entry.schedule.run_every
-        version = hashlib.sha256(repr([interval] + [None] * 10).encode()).hexdigest()[:16]
-        name = f"beat/{entry.name}"
-        tag = f" schedule={version}"
-        schedule_lock = self.sema_client.lock(f"{name}/{version}", wait=0, at_least=0.9 * interval)
-        with contextlib.suppress(LockHeld), schedule_lock, contextlib.ExitStack() as stack:
-            schedule_lock._entry().unused = True
-            try:
-                stack.enter_context(self.sema_client.lock(name, wait=0, at_least=0.9 * interval, owner="host:1" + tag))
-            except LockHeld as held:
-                if held.holder.owner.endswith(tag):
-                    raise
-                schedule_lock._entry().unused = False
-            super().apply_entry(entry)
+        hold = 0.9 * entry.schedule.run_every
+        self.sema_client.once(lambda _: f"beat/{entry.name}", at_least=hold)(super().apply_entry)(entry)
 
 
 def schedule_of(text: str) -> Any:
@@ -234,7 +206,6 @@ def schedule_of(text: str) -> Any:
     return timedelta(minutes=float(fields[0])) if kind == "every" else crontab(kind, *fields)
 
 
-@pytest.mark.parametrize("first", [BeatMixin, ReleasedMixin])
 @pytest.mark.parametrize(
     ("before", "after"),
     [
@@ -244,8 +215,8 @@ def schedule_of(text: str) -> Any:
         ("0 1", "every 5"),
     ],
 )
-def test_beat_sends_a_rescheduled_task_once(beat: Beat, first: type, before: str, after: str) -> None:
-    scheduler = beat.scheduler(schedule_of(before), mixin=first)
+def test_beat_sends_a_rescheduled_task_once(beat: Beat, before: str, after: str) -> None:
+    scheduler = beat.scheduler(schedule_of(before))
     beat.advance(minutes=60)
     scheduler.tick()
     replicas = [beat.scheduler(schedule_of(after)) for _ in range(2)]
@@ -254,48 +225,39 @@ def test_beat_sends_a_rescheduled_task_once(beat: Beat, first: type, before: str
     assert [(replica.tick(), beat.sent) for replica in replicas] == [(0, 2), (0, 2)]
 
 
-@pytest.mark.parametrize("mixins", [(BeatMixin, ReleasedMixin), (ReleasedMixin, BeatMixin), (BeatMixin, BeatMixin)])
 @pytest.mark.parametrize("schedule", ["every 59.99999", "at 60", "0 *", "0 1", "0 1 tue", "0 1 * 1"])
-def test_beat_sends_an_unchanged_task_once_during_an_upgrade(
-    beat: Beat, caplog: pytest.LogCaptureFixture, mixins: tuple[type, type], schedule: str
-) -> None:
+def test_beat_sends_an_unchanged_task_once(beat: Beat, caplog: pytest.LogCaptureFixture, schedule: str) -> None:
     caplog.set_level(logging.INFO, "semanode.celery")
-    replicas, delays = [beat.scheduler(schedule_of(schedule), mixin=m) for m in mixins * 3], random.Random(schedule)
+    replicas, delays = [beat.scheduler(schedule_of(schedule)) for _ in range(6)], random.Random(schedule)
     beat.advance(minutes=60)
     for replica in replicas:
         assert (replica.tick(), beat.sent) == (0, 1)
         beat.advance(minutes=delays.uniform(0, 5))
-    assert caplog.text.count("skipped {job}, which") == (mixins * 3)[1:].count(BeatMixin)
+    assert caplog.text.count("skipped {job}, which") == 5
 
 
-@pytest.mark.parametrize(
-    ("first", "schedules"),
-    [(ReleasedMixin, ("0 0", "0 0,1")), (BeatMixin, ("at 1", "at 2"))],
-)
+@pytest.mark.parametrize("schedules", [("0 0", "0 0,1"), ("at 1", "at 2")])
 def test_beat_detects_rescheduling_on_real_nodes(
-    beat: Beat, cluster: Nodes, name: str, first: type, schedules: tuple[str, str]
+    beat: Beat, cluster: Nodes, name: str, schedules: tuple[str, str]
 ) -> None:
     client = Client(cluster.endpoints)
-    for sent, schedule, mixin, hours in (1, schedules[0], first, 24), (2, schedules[1], BeatMixin, 1):
-        replicas = [beat.scheduler(schedule_of(schedule), name, m) for m in (mixin, BeatMixin)]
+    for sent, schedule, hours in (1, schedules[0], 24), (2, schedules[1], 1):
+        replicas = [beat.scheduler(schedule_of(schedule), name) for _ in range(2)]
         beat.advance(hours=hours)
         for replica in replicas:
             replica.sema_client = client
             assert (replica.tick(), beat.sent) == (0, sent)
 
 
-@pytest.mark.parametrize("first", [BeatMixin, ReleasedMixin, DigestMixin])
-def test_beat_distinguishes_jitter_from_a_shorter_interval_on_real_nodes(
-    beat: Beat, cluster: Nodes, name: str, first: type
-) -> None:
+def test_beat_distinguishes_jitter_from_a_shorter_interval_on_real_nodes(beat: Beat, cluster: Nodes, name: str) -> None:
     client = Client(cluster.endpoints)
 
-    def send(seconds: float, mixin: type = BeatMixin) -> int:
-        replica = beat.scheduler(seconds, name, mixin)
+    def send(seconds: float) -> int:
+        replica = beat.scheduler(seconds, name)
         replica.sema_client = client
         return apply(beat, replica)
 
-    assert [send(86400, first), send(86407), send(86393), send(43200)] == [1, 0, 0, 0]
+    assert [send(86400), send(86407), send(86393), send(43200)] == [1, 0, 0, 0]
     wait_until("the shorter interval has passed on the cluster's clock", lambda: send(0.01))
 
 
@@ -330,14 +292,14 @@ def gaps(sends: list[float]) -> list[float]:
 
 @pytest.mark.usefixtures("beat")
 @pytest.mark.parametrize("seed", range(12))
-def test_beat_with_small_jitter_sends_the_runs_that_94fc6ebe_sends(seed: int) -> None:
+def test_beat_with_small_jitter_sends_the_same_runs_as_a_single_lock(seed: int) -> None:
     draw = random.Random(seed)
     period = draw.choice([10, 300, 3600, 86400])
     intervals = [period * draw.uniform(0.95, 1.05) for _ in range(4)]
-    released = [(interval, ReleasedMixin) for interval in intervals]
-    mixed = [(interval, draw.choice([BeatMixin, BeatMixin, ReleasedMixin])) for interval in intervals]
-    want = simulate(Beat(), released, 12 * period, random.Random(seed))
-    assert simulate(Beat(), mixed, 12 * period, random.Random(seed)) == want
+    model = [(interval, SingleLockMixin) for interval in intervals]
+    replicas = [(interval, BeatMixin) for interval in intervals]
+    want = simulate(Beat(), model, 12 * period, random.Random(seed))
+    assert simulate(Beat(), replicas, 12 * period, random.Random(seed)) == want
 
 
 @pytest.mark.parametrize("seed", range(12))
@@ -345,7 +307,7 @@ def test_beat_with_jitter_follows_each_new_interval_and_sends_once_per_period(be
     draw = random.Random(seed)
     jitter = draw.choice([0, 0.002, 0.05, 0.4])
     # The lock of the first send outlasts the test, as the lock of one shorter interval may outlast the next.
-    assert apply(beat, beat.scheduler(7 * 86400, mixin=draw.choice([BeatMixin, ReleasedMixin, DigestMixin]))) == 1
+    assert apply(beat, beat.scheduler(7 * 86400)) == 1
     last_send = beat.now.timestamp()
     earlier_intervals: list[float] = []
     for period in draw.sample([10, 300, 3600, 21600], 3):
@@ -378,18 +340,18 @@ def test_beat_does_not_repeat_a_rescheduled_task_when_the_old_lock_ends(beat: Be
     assert apply(beat, beat.scheduler(303)) == 0
 
 
-def test_beat_with_small_jitter_waits_for_the_lock_that_94fc6ebe_respects(beat: Beat) -> None:
+def test_beat_with_small_jitter_waits_for_the_entry_lock(beat: Beat) -> None:
     sent = []
-    for pause, interval, mixin in (0, 3700, BeatMixin), (3300, 3600, BeatMixin), (60, 3650, ReleasedMixin):
+    for pause, interval in (0, 3700), (3300, 3600), (60, 3650):
         beat.advance(seconds=pause)
-        sent.append(apply(beat, beat.scheduler(interval, mixin=mixin)))
+        sent.append(apply(beat, beat.scheduler(interval)))
     assert sent == [1, 0, 1]
 
 
 def test_beat_ignores_the_expired_schedule_lock_of_a_crashed_replica(
     beat: Beat, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    with beat.fake.client().lock("beat/job/0123456789abcdef", at_least=270) as lock:
+    with beat.fake.client().lock("beat/job/0123", at_least=270, owner="host:1 schedule=0123") as lock:
         expired = dataclasses.replace(lock.hold, expired=True)
     monkeypatch.setattr(Client, "list", lambda *_: [Semaphore(expired.name, (expired,))])
     beat.advance(seconds=600)
@@ -443,42 +405,26 @@ def test_beat_sends_once_if_replicas_with_jitter_are_due_together(
     assert not waiting
 
 
-@pytest.mark.parametrize("rescheduled", [False, True])
-@pytest.mark.parametrize(
-    ("first", "second", "interval"),
-    [
-        (BeatMixin, DigestMixin, 300),  # with jitter, the released replica would repeat the task
-        (DigestMixin, BeatMixin, 300),
-        (DigestMixin, BeatMixin, 303),
-        (DigestMixin, BeatMixin, 200),
-    ],
-)
-def test_beat_sends_once_with_a_replica_of_2e654401(
-    beat: Beat, rescheduled: bool, first: type, second: type, interval: int
-) -> None:
-    if rescheduled:
-        apply(beat, beat.scheduler(86400))
-        beat.advance(seconds=310)
-    assert apply(beat, beat.scheduler(300, mixin=first)) == 1
-    assert apply(beat, beat.scheduler(interval, mixin=second)) == 0
+def test_beat_skips_a_run_while_an_untagged_owner_holds_the_entry_lock(beat: Beat) -> None:
+    with beat.fake.client().lock("beat/job", at_least=86400):
+        pass
+    beat.advance(seconds=600)
+    assert apply(beat, beat.scheduler(300, "job")) == 0
 
 
-@pytest.mark.parametrize("first", [BeatMixin, ReleasedMixin])
 @pytest.mark.parametrize(
     ("interval", "start", "sent"),
     [(86400, 600, 1), (86407, 600, 1), (86407, 0, 0), (86393, 0, 0), (86400, 7, 0), (86400, -7, 0), (86400, -9000, 0)],
 )
-def test_beat_sends_again_only_for_a_later_start_time(
-    beat: Beat, first: type, interval: int, start: int, sent: int
-) -> None:
+def test_beat_sends_again_only_for_a_later_start_time(beat: Beat, interval: int, start: int, sent: int) -> None:
     origin = beat.now
 
-    def send(interval: int, start: int, mixin: type = BeatMixin) -> int:
-        replica = beat.scheduler(interval, "job", mixin)
+    def send(interval: int, start: int) -> int:
+        replica = beat.scheduler(interval, "job")
         replica.schedule["job"].model = SimpleNamespace(start_time=origin + timedelta(seconds=start))
         return apply(beat, replica)
 
-    assert send(86400, 0, first) == 1
+    assert send(86400, 0) == 1
     beat.advance(seconds=610)
     assert [send(interval, start), send(interval + 3, start + 3)] == [sent, 0]
 
@@ -522,7 +468,7 @@ def test_beat_sends_the_common_run_of_two_crontabs_once(beat: Beat) -> None:
 
 @pytest.mark.parametrize(("second", "sent"), [(60, 2), (30, 3)])
 def test_beat_keeps_the_schedule_lock_only_after_sending(beat: Beat, second: int, sent: int) -> None:
-    old, new = beat.scheduler(3600, mixin=ReleasedMixin), [beat.scheduler(second * 60) for _ in range(3)]
+    old, new = beat.scheduler(3600), [beat.scheduler(second * 60) for _ in range(3)]
     for scheduler, minutes in zip([old, *new], (60, 40, 20, 15), strict=True):  # the old lock ends at 114
         beat.advance(minutes=minutes)
         assert scheduler.tick() == 0
@@ -531,9 +477,9 @@ def test_beat_keeps_the_schedule_lock_only_after_sending(beat: Beat, second: int
 
 @pytest.mark.parametrize("stem", ["x" * 506, "x" * 507, "é" * 600, "a\n\x85\ud800"], ids=len)
 def test_beat_accepts_any_entry_name(beat: Beat, stem: str) -> None:
-    replicas = [beat.scheduler(3600, stem + end) for end in "abab"] + [beat.scheduler(3600, stem + "a", ReleasedMixin)]
+    replicas = [beat.scheduler(3600, stem + end) for end in "abab"]
     beat.advance(minutes=60)
-    for replica in replicas[: 5 if len(stem) == 506 else 4]:  # the longest name that the released mixin accepts
+    for replica in replicas:
         replica.tick()
     assert beat.sent == 2
 
@@ -545,24 +491,23 @@ def test_beat_sends_an_unchanged_custom_schedule_once(beat: Beat) -> None:
         def is_due(self, last_run_at: datetime) -> tuple[bool, float]:
             return super().is_due(last_run_at)[0], 12 * 3600
 
-    replicas = [beat.scheduler(PausesOvernight(3600), mixin=mixin) for mixin in (ReleasedMixin, BeatMixin)]
+    replicas = [beat.scheduler(PausesOvernight(3600)) for _ in range(2)]
     beat.advance(minutes=60)
     assert [(replica.tick(), beat.sent) for replica in replicas] == [(0, 1), (0, 1)]
 
 
-@pytest.mark.parametrize("first", [BeatMixin, ReleasedMixin])
 def test_unchanged_schedule_keeps_one_lock_and_works_without_read_permission(
-    beat: Beat, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch, first: type
+    beat: Beat, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def deny(*_: object) -> None:
         raise Denied("no read permission")
 
     monkeypatch.setattr(Client, "get", deny)
     monkeypatch.setattr(Client, "list", deny)
-    replicas = [beat.scheduler(3600, "job", mixin) for mixin in (first, BeatMixin)]
+    replicas = [beat.scheduler(3600, "job") for _ in range(2)]
     beat.advance(minutes=60)
     assert [(replica.tick(), beat.sent) for replica in replicas] == [(0, 1), (0, 1)]
-    assert [record.levelname for record in caplog.records] == ([] if first is BeatMixin else ["WARNING"])
+    assert not caplog.records
     monkeypatch.undo()
     assert [state.name for state in beat.fake.client().list("beat/")] == ["beat/job"]
 

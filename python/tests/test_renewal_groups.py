@@ -160,7 +160,7 @@ async def test_rejected_renewal_moves_to_another_node_although_the_others_succee
     def reply(_: str, fields: dict[str, Any]) -> Reply:
         return rejection(0, 403, "DENIED") if fields["name"] == "denied" else success(0.1)
 
-    older = FakeNode(reply)  # has no batches, so the rejection arrives before the other responses
-    async with connected(older, current()) as backend:
+    single = FakeNode(reply)  # has no batches, so the rejection arrives before the other responses
+    async with connected(single, current()) as backend:
         holds = await asyncio.gather(*(renew(backend, name) for name in ("a", "denied", "b")))
     assert list(map(type, holds)) == [Hold] * 3

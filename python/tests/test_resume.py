@@ -317,7 +317,7 @@ def test_first_of_several_holders_is_not_exclusive(cluster, name, mode):
 
 
 @pytest.fixture
-def older_node(network, monkeypatch):
+def omitted_mode(network, monkeypatch):
     """Renewals omit the permit limit."""
 
     async def renew(*_):
@@ -328,11 +328,11 @@ def older_node(network, monkeypatch):
     monkeypatch.setattr(network, "renew", renew)
 
 
-def test_touch_token_reports_exclusive_lock_of_older_node(client, older_node):
+def test_touch_token_reports_exclusive_lock_if_node_omits_mode(client, omitted_mode):
     assert client.touch_token("a", 1).result().terms == Terms()
 
 
-def test_self_deadlock_reports_exclusive_lock_of_older_node(client, network, older_node, monkeypatch):
+def test_self_deadlock_reports_exclusive_lock_if_node_omits_mode(client, network, omitted_mode, monkeypatch):
     async def get(*_):
         raise semanode.Denied("no read")
 
@@ -344,7 +344,7 @@ def test_self_deadlock_reports_exclusive_lock_of_older_node(client, network, old
     assert deadlock.value.holder.terms == Terms()
 
 
-def test_fence_rejects_unknown_mode_from_older_node(client, older_node):
+def test_fence_rejects_unknown_mode(client, omitted_mode):
     with client.resume("a", 1) as lock, pytest.raises(InvalidRequest, match="too old"):
         advance_fence(lock)
 

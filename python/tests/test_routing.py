@@ -90,7 +90,7 @@ async def test_first_call_over_a_slow_link_is_sent_once(leader: str, wait: float
 @pytest.mark.parametrize("change", ["frozen", "none", "downgraded"])
 @in_virtual_time
 async def test_waiter_probes_without_writes_and_leaves_only_a_failed_node(probe: Reply, change: str) -> None:
-    """A probe is a stale read, with an empty name after a denial. An older node gets a logged request.
+    """A probe is a stale read, with an empty name after a denial. Without `Sema-Leader`, it is a logged request.
 
     Motivation: probes must neither write nor fill the audit log.
     """

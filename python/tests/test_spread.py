@@ -415,15 +415,6 @@ async def test_lagging_node_delays_a_change_by_at_most_one_ttl(memory):
     assert sizes(first) == [12]
 
 
-@in_virtual_time
-async def test_node_without_stale_reads_gets_linearizable_ones(memory, warnings):
-    first, second = await settled(memory(), 2)
-    first.link.fault = failing("stale", kind=semanode.InvalidRequest)
-    await second.worker.close()
-    await asyncio.sleep(2.5)
-    assert sizes(first) == [12] and not warnings
-
-
 @pytest.mark.parametrize("kind", [semanode.Unavailable, semanode.Unauthenticated])
 @in_virtual_time
 async def test_failed_reads_keep_the_share_and_cause_a_warning_per_ttl(memory, warnings, kind):
@@ -495,7 +486,7 @@ async def join_delay(replica):
         pytest.param(lambda: earlier_process(pid=os.getppid()), False, id="running process"),
         pytest.param(lambda: earlier_process(host=_process_tag.own().host ^ 1), False, id="other host"),
         pytest.param(_process_tag.own, False, id="this process"),
-        pytest.param(lambda: "", False, id="older client"),
+        pytest.param(lambda: "", False, id="no tag"),
     ],
 )
 @in_virtual_time

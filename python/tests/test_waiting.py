@@ -120,17 +120,19 @@ async def test_waiters_join_the_queue_in_order(network: Network, client: semanod
     await asyncio.gather(*waiters)
 
 
-@pytest.mark.parametrize("older_node", [False, True])
+@pytest.mark.parametrize("ignores_header", [False, True])
 @pytest.mark.parametrize("seed", range(3))
 @in_virtual_time
-async def test_waiters_join_in_order_at_one_per_round_trip(seed: int, older_node: bool) -> None:
+async def test_waiters_join_in_order_at_one_per_round_trip(seed: int, ignores_header: bool) -> None:
     draw, owners = random.Random(seed), list(map(str, range(30)))
 
     class Node(Network):
         short_wait = Cluster.short_wait
 
         async def acquire(self, request: Request, attempt: Attempt, wait: float = 0, within: float = 0) -> Outcome:
-            return await super().acquire(request, attempt, 1e-6 if attempt.until_queued and not older_node else wait)
+            return await super().acquire(
+                request, attempt, 1e-6 if attempt.until_queued and not ignores_header else wait
+            )
 
     async def enter(owner: str) -> None:
         async with client.lock("a", owner=owner):
@@ -140,7 +142,7 @@ async def test_waiters_join_in_order_at_one_per_round_trip(seed: int, older_node
     node.before = node.after = lambda _: asyncio.sleep(draw.uniform(0, 0.005))
     async with client.lock("a"):
         waiters = [asyncio.create_task(enter(owner)) for owner in owners]
-        await asyncio.sleep(0.06 + len(owners) * (0.06 if older_node else 0.01))
+        await asyncio.sleep(0.06 + len(owners) * (0.06 if ignores_header else 0.01))
         assert [waiter.owner for waiter in (await node.get("a", 100)).line] == owners
     await asyncio.gather(*waiters)
 
@@ -306,7 +308,7 @@ async def test_waiter_keeps_its_position_at_a_full_node() -> None:
 
 
 async def test_new_waiter_at_a_full_node_is_rejected_and_undone() -> None:
-    """An older node may have queued the request that it rejects."""
+    """A node may have queued the request that it rejects."""
     async with (
         ScriptedNode(FULL, (200, {"released": True})) as node,
         semanode.Client(node.address) as client,
@@ -372,9 +374,6 @@ def _held(timeout: str, **fields: object) -> tuple[int, object]:
     [
         (_held("1h", free=True, expiresIn="0s"), False, True),
         (_held("1ms", free=False, expiresIn="1h"), True, False),
-        (_held("1ms"), True, True),  # older nodes from here on
-        (_held("1ms", waiting=1), True, False),
-        (_held("1h"), True, False),
     ],
 )
 async def test_expiry_reported_by_the_node_takes_precedence(
@@ -389,6 +388,14 @@ async def test_expiry_reported_by_the_node_takes_precedence(
             with pytest.raises(semanode.LockHeld):
                 await client.wait_until_free("a", wait=0.1)
         await client.close()
+
+
+async def test_lock_is_not_reported_as_free_if_the_node_omits_expiry() -> None:
+    async with ScriptedNode(_held("1ms")) as node, semanode.Client(node.address) as client:
+        with pytest.raises(semanode.Upgrading, match="whether a lock is free"):
+            await client.lock("a").locked_async()
+        with pytest.raises(semanode.Upgrading, match="whether a lock is free"):
+            await client.wait_until_free("a", wait=PATIENCE)
 
 
 async def test_list_continues_after_a_short_page() -> None:

@@ -101,9 +101,9 @@ class FakeNode:
     """The time and operation of each request."""
     connections: list[asyncio.Task[None]] = field(default_factory=list)
     leader: str = ""
-    """The Sema-Leader header. Without it, this is an older node, which has neither batches nor stale reads."""
+    """The Sema-Leader header. Without it, the node rejects batches and stale reads, as a strict proxy does."""
     ping: float = 0
-    """The time that an older node takes to reject them."""
+    """The time that such a node takes to reject them."""
     proxy: Callable[[list[Any]], Reply | None] = lambda _: None
     """Gets the calls of each batch, and may respond instead of the node. Status 0 closes the connection."""
 

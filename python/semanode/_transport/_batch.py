@@ -240,7 +240,7 @@ class Batcher:
         so each of them has a successor, and its connection counts as idle.
         """
         node = lane.node
-        if node.leader == "" or not node.batches.begin_trial(now, interval):  # an older node has no batches
+        if node.leader == "" or not node.batches.begin_trial(now, interval):  # no Sema-Leader, so no batches
             return
         queue = self._queues[lane]
         overdue = [item for item in queue.items if item.try_.due <= now]

@@ -22,7 +22,7 @@ HEARTBEAT_DISTRUST_TIME = 60.0
 class HeartbeatTrust:
     """Whether a wait at one address can expect heartbeats, so that their absence shows a frozen node.
 
-    A load balancer may lead to both older and newer nodes. Each wait that reaches an older one while the address is
+    A load balancer may have paths with and without a buffering proxy. Each wait that is buffered while the address is
     trusted is repeated needlessly, so trust returns only after `HEARTBEAT_DISTRUST_TIME`.
     """
 

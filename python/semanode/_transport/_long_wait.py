@@ -3,7 +3,7 @@
 A frozen node closes no connection, so a long wait needs signs of life. They come from one of two sources:
 
 - Heartbeats, which the node writes into the response to the wait itself.
-- Probes, which are separate requests (see `_probes`). They serve older nodes, and proxies that buffer the response.
+- Probes, which are separate requests (see `_probes`). They serve proxies that buffer or prevent heartbeats.
   Behind a load balancer they may reach another node, so they count only where no heartbeat can be expected.
 
 After `MAX_SILENCE` without a sign of life, `LongWait.switch_at` has passed and the try is overdue. The loop in
@@ -148,7 +148,7 @@ class LongWait(Try):
         else:
             status, body, retry_after = await super()._read(reply, call, within)
         missed_heartbeats = not self._streamed and _clock.monotonic() - self._start > HEARTBEAT_INTERVAL
-        if missed_heartbeats and _is_from_node(status, body):  # an older node, or a proxy that buffers
+        if missed_heartbeats and _is_from_node(status, body):  # a proxy has withheld them
             self.node.heartbeats.lose()
         return status, body, retry_after
 

@@ -43,7 +43,7 @@ class Node:
     batches: BatchSupport = field(default_factory=BatchSupport)
     heartbeats: HeartbeatTrust = field(default_factory=HeartbeatTrust)
     leader: str | None = None
-    """Its latest Sema-Leader header, which is empty for an older node. None until it has responded."""
+    """Its latest Sema-Leader header, which is empty if a proxy removes it. None until it has responded."""
     hints_after: float = -math.inf
     """Until then, the client ignores other nodes' hints that this one is the leader."""
     probe_skipped: float | None = None

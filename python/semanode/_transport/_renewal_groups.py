@@ -4,7 +4,7 @@ With a loop for each lock, a failover costs several times as much CPU time as th
 makes further tries overdue, until all locks are lost.
 
 A try of a group hands the renewals that still lack a result to the `Batcher`. That merges small groups while
-connections are scarce, and splits a group for a size limit, an older node or a proxy that rejects batches.
+connections are scarce, and splits a group for a size limit, or a proxy that rejects batches or removes Sema-Leader.
 """
 
 from __future__ import annotations

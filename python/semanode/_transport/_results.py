@@ -40,18 +40,9 @@ _ERRORS: dict[str, type[SemaError]] = {
 }
 """The error codes that are final. A request that gets one has had no effect."""
 
-_NEWER_PATHS = {
-    "/v1/revoke": "revocation",
-    "/v1/history": "history",
-    "/v1/history/top": "history",
-    "/v1/deadlocks": "deadlock reports",
-}
-_NEWER_FIELDS = {"atMost": "a maximum hold time (at_most)", "also": "multi-locks (also)"}
 
-
-def decode(response: Head, text: bytes, call: Call[Any]) -> tuple[int, object, str]:
+def decode(response: Head, text: bytes) -> tuple[int, object, str]:
     """Return the status, body and Retry-After of a response."""
-    call.date = response.headers.get("date", "")
     return response.status, parse_body(text), response.headers.get("retry-after", "")
 
 
@@ -68,7 +59,7 @@ def parse_body(text: bytes) -> object:
 
 
 def read_response(response: Head, text: bytes, call: Call[T]) -> T:
-    return read_result(call, *decode(response, text, call))
+    return read_result(call, *decode(response, text))
 
 
 def read_result(call: Call[T], status: int, body: Any, retry_after: str) -> T:
@@ -109,9 +100,6 @@ def _to_error(call: Call[Any], error: dict[str, Any], retry_after: str) -> SemaE
         return LimitReached(message, name=call.name, retry_after=timedelta(seconds=pause) if pause else None)
     if code in ("NOT_HELD", "ATTEMPT_FINISHED") and error.get("reason"):
         return RenewalRejected(message, name=call.name, reason=_wire.to_reason(error["reason"]))
-    feature = _unsupported_feature(code, message, call)
-    if feature:
-        return Upgrading(f"the node does not support {feature}: upgrade all nodes of the cluster", name=call.name)
     if code in _ERRORS:
         return _ERRORS[code](message, name=call.name)
     no_effect = code in ("NOT_LEADER", "OVERLOADED", "CLOSED") and not call.wait  # a waiter may be in the queue
@@ -129,14 +117,3 @@ def _parse_retry_after(header: str) -> int:
     """Return the seconds in a Retry-After header, or 0 if it has anything else."""
     is_number = header.isdecimal() and len(header) < 10
     return int(header) if is_number else 0
-
-
-def _unsupported_feature(code: str, message: str, call: Call[Any]) -> str:
-    """Return the feature because of which an older node has rejected a request, or "" for any other error."""
-    if code == "NO_SUCH_PATH":
-        return _NEWER_PATHS.get(call.path, "")
-    if code == "INVALID":  # the code and the field are the same as for an invalid value
-        for key, feature in _NEWER_FIELDS.items():
-            if f'there is no field "{key}"' in message or f'unknown field "{key}"' in message:
-                return feature
-    return ""

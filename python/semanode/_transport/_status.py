@@ -9,9 +9,6 @@ from typing import Any
 from semanode._model import ClusterStatus, NodeStatus
 from semanode._transport import _wire
 
-_INITIAL_TERM = 1
-"""The Raft term in which a cluster is bootstrapped. Every leader has a later one."""
-
 
 @dataclass(frozen=True, slots=True)
 class View:
@@ -19,17 +16,16 @@ class View:
 
     status: ClusterStatus
     members: Mapping[str, str]
-    """The member name for each node ID. It differs between two disks that had the same ID. Older nodes omit it."""
+    """The member name for each node ID. It differs between two disks that had the same ID. A joining node has none."""
 
     @property
     def reached(self) -> list[NodeStatus]:
         return [node for node in self.status.nodes if not node.error]
 
     @property
-    def has_not_joined(self) -> bool:
-        """Whether the view is from an older node with an empty disk, which reports only itself, as healthy."""
-        nodes = self.status.nodes
-        return len(nodes) == 1 and not self.status.leader and nodes[0].term <= _INITIAL_TERM
+    def is_joining(self) -> bool:
+        """Whether the view is from a node that is not a member yet, which reports only itself, with an error."""
+        return len(self.status.nodes) == 1 and not self.reached
 
     def same_member(self, other: View, node_id: str) -> bool:
         """Report whether the ID refers to the same member in both views."""
@@ -44,21 +40,7 @@ class View:
 
 
 def to_view(of: dict[str, Any]) -> View:
-    """Read a node's response. Correct that of an older node, which takes any process with a member's ID for it."""
-    status = _wire.to_status(of)
-    members = {node["id"]: node.get("member", "") for node in of["nodes"]}
-    had_election = any(node.term > _INITIAL_TERM for node in status.nodes)
-    if not had_election or not status.cluster_id:
-        return View(status, members)
-
-    def corrected(node: NodeStatus) -> NodeStatus:
-        unverified = not members[node.id] and not node.error
-        if unverified and node.term <= _INITIAL_TERM:
-            error = "no leader has reached the node, which may have an empty disk"
-            return replace(node, state="unreachable", error=error)
-        return node
-
-    return View(replace(status, nodes=tuple(map(corrected, status.nodes))), members)
+    return View(_wire.to_status(of), {node["id"]: node.get("member", "") for node in of["nodes"]})
 
 
 def combine(views: Mapping[str, View], failures: Mapping[str, str]) -> ClusterStatus:
@@ -80,20 +62,18 @@ def combine(views: Mapping[str, View], failures: Mapping[str, str]) -> ClusterSt
     return replace(best.status, nodes=nodes, warnings=tuple(dict.fromkeys(warnings)))
 
 
-def _rank(view: View, views: Iterable[View]) -> tuple[int, int, int, int]:
+def _rank(view: View, views: Iterable[View]) -> tuple[int, int, int]:
     """Prefer the cluster with the most endpoints, then the latest leader, then the most complete view."""
     status = view.status
     same_cluster = [other for other in views if status.cluster_id and other.status.cluster_id == status.cluster_id]
     term = status.leader.term if status.leader else 0
-    with_version = [node for node in view.reached if node.version]
-    return len(same_cluster), term, len(view.reached), len(with_version)
+    return len(same_cluster), term, len(view.reached)
 
 
 def _running_nodes(best: View, same_cluster: list[View]) -> dict[str, NodeStatus]:
     """Return the members of the best view that any member has reached, by ID."""
-    joined = [view for view in same_cluster if not view.has_not_joined]
     running = {}
-    for view in [*joined, best]:  # the best view is last, so that its reports take precedence
+    for view in [*same_cluster, best]:  # the best view is last, so that its reports take precedence
         for node in view.reached:
             if view.same_member(best, node.id):
                 running[node.id] = node
@@ -101,8 +81,9 @@ def _running_nodes(best: View, same_cluster: list[View]) -> dict[str, NodeStatus
 
 
 def _name_of_source(view: View) -> str:
-    """Name the node that has reported a view. It always reaches itself."""
-    return view.reached[0].id if len(view.reached) == 1 else "the node"
+    """Name the node that has reported a view. A member always reaches itself."""
+    nodes = view.reached or view.status.nodes
+    return nodes[0].id if len(nodes) == 1 else "the node"
 
 
 def _disagreements(view: View, best: View, running: Mapping[str, NodeStatus]) -> list[str]:
@@ -115,7 +96,7 @@ def _disagreements(view: View, best: View, running: Mapping[str, NodeStatus]) ->
     elif not same_cluster:
         risk = "two clients could hold the same lock, so correct the endpoints"
         texts.append(f"belongs to another cluster, {cluster_id}: {risk}")
-    elif view is not best and view.has_not_joined:
+    elif view is not best and view.is_joining:
         texts.append("is not a member: it has lost its disk, or waits to be added")
     elif not view.same_members(best):
         texts.append("has a different list of members: it is behind, or was removed")

@@ -34,7 +34,6 @@ class Try:
         "changed",
         "due",
         "has_untried_node",
-        "is_retry",
         "leader",
         "node",
         "optional",
@@ -54,7 +53,6 @@ class Try:
         """The call continues if the node is full."""
         self.has_untried_node = False
         """Another node has not failed in this round of its call."""
-        self.is_retry = False
         """An earlier try may have taken effect when this one was sent."""
         self.leader = ""
         """The Sema-Leader header of its response."""
@@ -122,7 +120,7 @@ class Try:
 
     async def _read(self, reply: Response, call: Call[Any], within: float) -> tuple[int, object, str]:
         """Return the status, body and Retry-After of the response."""
-        return decode(reply, await reply.read(CALL_TIME), call)
+        return decode(reply, await reply.read(CALL_TIME))
 
     def _note_head(self, node: Node, call: Call[Any], reply: Response, wait: float) -> None:
         self.leader = node.note(reply)
@@ -134,13 +132,12 @@ class Try:
             self.due = math.inf
 
     def mark_sent(self, call: Call[Any]) -> None:
-        self.is_retry = call.maybe_applied
         call.unsettled += 1
 
     def settle(self, call: Call[T], status: int, body: object, retry_after: str) -> T:
         """Interpret the response to the try, and record whether it may have taken effect."""
         try:
-            result = read_result(call, status, body, retry_after)
+            return read_result(call, status, body, retry_after)
         except Mismatch:
             if self.node:
                 self.node.origin.close_idle()  # the connection of the response is among them
@@ -156,11 +153,6 @@ class Try:
             if isinstance(error, (Unauthenticated, Denied)):
                 self._handle_rejected_caller(call, error)
             raise
-        refused = status == 409 and not call.wait
-        if refused and not self.is_retry and call.unsettled > 1:
-            # An older node records only the refusal of a retry, so the other try could still acquire the lock.
-            raise Failed("refused while another try was open", maybe_applied=True, avoid=False)
-        return result
 
     def _handle_rejected_caller(self, call: Call[Any], error: SemaError) -> None:
         """Raise `Failed` if the call should continue at another node, whose access file may accept the caller."""

@@ -185,7 +185,7 @@ def to_own_hold(of: dict[str, Any]) -> Hold:
 
 
 def to_renewed_hold(of: dict[str, Any]) -> Hold:
-    """Read the response to a renewal. An older node omits the mode, of which the slots show all but the permit limit."""
+    """Read the response to a renewal. If the node omits the mode, the slots show all of it but the permit limit."""
     hold = to_own_hold(of)
     if "weight" in of:
         return hold
