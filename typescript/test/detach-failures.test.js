@@ -16,8 +16,8 @@ const requests = (node) => node.log.map(({ op }) => op);
 describe("detach", { concurrency: true, timeout }, () => {
   for (const [variant, acquire, touch] of [
     ["the same grant", grantWith({ createdAt: FIRST }), grantWith({ createdAt: FIRST })],
-    ["a grant from an older node, without a creation time", grantWith(), grantWith({ createdAt: FIRST })],
-    ["a renewal by an older node, without a creation time", grantWith({ createdAt: FIRST }), grantWith()],
+    ["a grant without a creation time", grantWith(), grantWith({ createdAt: FIRST })],
+    ["a renewal without a creation time", grantWith({ createdAt: FIRST }), grantWith()],
   ]) {
     it(`sends one renewal and no release for ${variant}`, async (t) => {
       const node = await mockNode(t, { acquire, touch });

@@ -27,8 +27,8 @@ class Cluster {
   probes = 0;
 
   /**
-   * Returns a node. An `older` one sends no heartbeats, and a `buffered` one sends them with the result. A test may set
-   * `frozen`, `leader`, and the `delay` of everything that the node sends.
+   * Returns a node. A `stripped` one gets no request for heartbeats, and a `buffered` one sends them with the result.
+   * A test may set `frozen`, `leader`, and the `delay` of everything that the node sends.
    */
   node(options = {}) {
     return { leader: true, delay: 0, ...options };
@@ -61,7 +61,7 @@ class Cluster {
       if (!node.buffered) send(() => response.write(text));
       timer = setTimeout(beat, 1000);
     };
-    if (response.req.headers["sema-heartbeat"] === "1" && !node.older) timer = setTimeout(beat, 250);
+    if (response.req.headers["sema-heartbeat"] === "1" && !node.stripped) timer = setTimeout(beat, 250);
 
     const finish = ([, status, body]) => {
       clearTimeout(timer);
@@ -149,12 +149,12 @@ virtual("a waiter leaves a node whose heartbeat reports no leader, but not withi
   assert.deepEqual(repeats, [50 + 1900, 2050 + 3250]);
 });
 
-for (const [signs, older] of Object.entries({ heartbeats: false, probes: true })) {
+for (const [signs, stripped] of Object.entries({ heartbeats: false, probes: true })) {
   // A sign of life counts from when it was sent.
   // Motivation: a delay would hide that the node has frozen.
   virtual(`slow ${signs} do not hide that a node has frozen`, async () => {
     const cluster = new Cluster();
-    const [slow, other] = times(2, () => cluster.node({ older }));
+    const [slow, other] = times(2, () => cluster.node({ stripped }));
     startWaiter(await cluster.endpoint([slow]), await cluster.endpoint([other]));
     for (const time of [800, 1800, 3400]) {
       await delay(3000);
@@ -168,7 +168,7 @@ for (const [signs, older] of Object.entries({ heartbeats: false, probes: true })
   });
 
   virtual(`a waiter settles at its only node if the ${signs} take 2.5 s`, async () => {
-    const { cluster, nodes } = await behindBalancer([{ older }]);
+    const { cluster, nodes } = await behindBalancer([{ stripped }]);
     await delay(1000);
     nodes[0].delay = 2500;
     await delay(15_000);
@@ -189,11 +189,11 @@ virtual("a waiter settles if all nodes take 3 s", async () => {
 });
 
 for (const [setup, options] of Object.entries({
-  "older nodes": { older: true },
+  "a proxy that strips headers": { stripped: true },
   "a buffering proxy": { buffered: true },
 })) {
   // A wait without heartbeats relies on probes.
-  // Motivation: older nodes send no heartbeats, and some proxies buffer them.
+  // Motivation: some proxies remove the request for heartbeats, and others buffer them.
   virtual(`a waiter behind ${setup} relies on probes, and repeats nothing`, async () => {
     const { cluster, nodes } = await behindBalancer([options]);
     await delay(70_000);
@@ -223,9 +223,9 @@ virtual("heartbeats that arrive with their result do not make a waiter expect mo
   assert.deepEqual(cluster.repeats, []);
 });
 
-virtual("waiters behind a load balancer with mixed versions rarely repeat a wait", async () => {
+virtual("waiters behind a load balancer with mixed paths rarely repeat a wait", async () => {
   const cluster = new Cluster();
-  const nodes = [cluster.node(), cluster.node({ older: true }), cluster.node({ older: true })];
+  const nodes = [cluster.node(), cluster.node({ stripped: true }), cluster.node({ stripped: true })];
   const balancer = await cluster.endpoint(nodes, { perRequest: true });
   balancer.choose = () => nodes[Math.floor(Math.random() * nodes.length)];
   const session = sessionOf(balancer);
@@ -239,22 +239,24 @@ virtual("waiters behind a load balancer with mixed versions rarely repeat a wait
 });
 
 // A late result without heartbeats keeps a waiter from expecting them for a minute.
-// Motivation: each wait at an older node would be repeated.
+// Motivation: each wait behind such a proxy would be repeated.
 virtual("a late result without heartbeats keeps a waiter from expecting them", async () => {
-  const { cluster, nodes } = await behindBalancer([{ older: true }]);
+  const { cluster, nodes } = await behindBalancer([{ stripped: true }]);
   await delay(19_000);
-  for (const older of [false, true]) {
-    nodes[0].older = older;
+  for (const stripped of [false, true]) {
+    nodes[0].stripped = stripped;
     await delay(20_000);
   }
   assert.deepEqual(cluster.repeats, []);
 });
 
-virtual("a waiter expects heartbeats again a minute after the last older node", async () => {
-  const { cluster, nodes, balancer } = await behindBalancer([{ older: true }, { frozen: true }], { perRequest: true });
+virtual("a waiter expects heartbeats again a minute after the last wait without them", async () => {
+  const { cluster, nodes, balancer } = await behindBalancer([{ stripped: true }, { frozen: true }], {
+    perRequest: true,
+  });
   balancer.choose = () => nodes[0];
   await delay(10_000);
-  nodes[0].older = false;
+  nodes[0].stripped = false;
   await delay(80_000);
   balancer.choose = (_, fields) => nodes[isLong(fields) ? 1 : 0];
   await delay(12_500);
@@ -264,7 +266,7 @@ virtual("a waiter expects heartbeats again a minute after the last older node", 
 // Probes count in the order in which they were sent.
 // Motivation: if one connection hangs, that of the wait may hang too.
 virtual("a probe that hangs counts against the node, although later probes succeed", async () => {
-  const { cluster, nodes, balancer } = await behindBalancer([{ older: true }], { perRequest: true });
+  const { cluster, nodes, balancer } = await behindBalancer([{ stripped: true }], { perRequest: true });
   await delay(5000);
   const hung = [cluster.node({ frozen: true })];
   balancer.choose = () => hung.pop() ?? nodes[0];

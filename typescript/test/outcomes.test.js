@@ -14,6 +14,8 @@ import {
 import { delay, fakeNode, NEVER, now } from "./virtual.js";
 
 const { HeldLock } = await import("../dist/esm/lock.js");
+const { waitUntilFree } = await import("../dist/esm/worker/free.js");
+const { Scope } = await import("../dist/esm/worker/sync.js");
 
 /** Starts a node that uses each reply for one acquire, and the last one from then on. Other calls succeed. */
 function nodeWith(...replies) {
@@ -62,12 +64,16 @@ virtual("a late refusal undoes the grant that a retry may get", async () => {
   await assertUndone(node);
 });
 
-// A new wait that a full node rejects is undone.
-// Motivation: older nodes may have queued it.
-virtual("a wait that a full node rejects is undone, because older nodes may have queued it", async () => {
+virtual("a wait that a full node rejects is undone, because the node may have queued it", async () => {
   const node = await nodeWith((_, body) => rejection(429, "LIMIT", waitOf(body)));
   await assert.rejects(startAcquire(sessionOf(node), { wait: 60_000 }), { name: "LimitReachedError" });
   await assertUndone(node);
+});
+
+virtual("waitUntilFree fails if the node does not report whether the lock is free", async () => {
+  const holders = [{ owner: "other", holderToken: "7", timeout: "1s", expired: true }];
+  const node = await fakeNode(() => [0, 200, { name: "a", holders, holding: 1, waiting: 0 }]);
+  await assert.rejects(waitUntilFree(sessionOf(node), "a", 60_000, new Scope()), { name: "UpgradingError" });
 });
 
 // Motivation: undos count toward the rate and are never rejected, so many callers that retry would stay above it forever.

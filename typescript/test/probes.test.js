@@ -16,7 +16,7 @@ import { delay, fakeNode, NEVER, now } from "./virtual.js";
 
 const healthy = () => fakeNode((_, body) => success(0, body));
 
-/** Starts a node at which the lock is busy. Without `leader`, it is of an older version. */
+/** Starts a node at which the lock is busy. Without `leader`, a proxy removes its Sema-Leader header. */
 async function busyNode(mayRead = true) {
   const node = await fakeNode((op, fields) => {
     if (node.frozen) return [NEVER];
@@ -37,13 +37,13 @@ for (const mayRead of [true, false]) {
   for (const [fault, state, limit] of [
     ["freezes", { frozen: true }, 3000],
     ["reports no leader", { isolated: true, leader: "none" }, 1000],
-    ["is replaced by an older one without a leader", { isolated: true, leader: undefined }, 3000],
+    ["loses its leader and the Sema-Leader header", { isolated: true, leader: undefined }, 3000],
   ]) {
     const waiter = mayRead ? "a waiter" : "a waiter that may not read";
     // A probe is a stale get, and has no name once one was denied.
     // Motivation: an idle waiter would write to the Raft log or the audit log every second.
     // Without `Sema-Leader`, a probe goes through the log.
-    // Motivation: an older node shows in no other way that it has no leader.
+    // Motivation: without that header, a node shows in no other way that it has no leader.
     generated(`${waiter} probes without a write, and leaves a node that ${fault}`, 4, async () => {
       const first = await busyNode(mayRead);
       const acquire = startAcquire(sessionOf(first, await healthy()), { wait: 60_000 }).then(now);
@@ -56,7 +56,7 @@ for (const mayRead of [true, false]) {
   }
 }
 
-virtual("a waiter stays at a healthy node of an older version", async () => {
+virtual("a waiter stays at a healthy node without the Sema-Leader header", async () => {
   const [first, second] = [Object.assign(await busyNode(), { leader: undefined }), await healthy()];
   await assert.rejects(startAcquire(sessionOf(first, second), { wait: 5000 }), { name: "LockHeldError" });
   assert.equal(first.writes, first.times("get").length);

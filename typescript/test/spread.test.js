@@ -183,18 +183,6 @@ scenario("a stale read cannot change the share, and delays a change by one TTL",
   assert.deepEqual(work.starts, [1000, 1000, 14_000, 14_000]);
 });
 
-scenario("a worker reads linearizably at a node that rejects stale reads", async ({ client, cluster, warnings }) => {
-  const work = stopsAfter(0);
-  const rejectsStale = () => cluster.reads.at(-1).stale && new sema.InvalidRequestError('unknown field "stale"');
-  cluster.fault = () => rejectsStale() || { holders: cluster.others };
-  cluster.others = [{ owner: "other" }];
-  client.spread("feeds", SHARDS, { ttl }, work);
-  await delay(2500);
-  cluster.others = [];
-  await delay(1000);
-  assert.deepEqual([work.running.length, warnings], [4, []]);
-});
-
 scenario("running work keeps its shard until a successor waits", async ({ client, cluster, warnings }) => {
   const work = stopsAfter(0);
   client.spread("feeds", SHARDS, work);

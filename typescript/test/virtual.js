@@ -99,7 +99,7 @@ export async function fakeNode(reply, { streams = false } = {}) {
     path: join(directory, "node"),
     /** The time that a new connection takes. */
     handshake: 0,
-    /** The Sema-Leader header, which older versions do not send. */
+    /** The Sema-Leader header, which a proxy may remove. */
     leader: undefined,
     endpoint: { host: "127.0.0.1", port: nodes.length + 1, tls: false, path: "" },
     connections: 0,

@@ -1,6 +1,5 @@
 import { monotonic } from "../clock.js";
 import type { Dispatcher } from "../dispatcher.js";
-import { InvalidRequestError } from "../errors.js";
 import type { Reads } from "../reads.js";
 import type { LockState } from "../types.js";
 import { assign } from "./assignment.js";
@@ -50,12 +49,7 @@ export class GroupView {
   }
 
   async #seemsUnchanged(signal: AbortSignal): Promise<boolean> {
-    try {
-      return this.#isKnown(this.#membersOf(await this.#reads.getStale(this.#plan.group, { signal })));
-    } catch (error) {
-      if (error instanceof InvalidRequestError) return false; // an older node has no stale reads
-      throw error;
-    }
+    return this.#isKnown(this.#membersOf(await this.#reads.getStale(this.#plan.group, { signal })));
   }
 
   /** Returns the live members in sorted order. They always include this worker. */

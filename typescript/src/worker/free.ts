@@ -1,5 +1,5 @@
 import { monotonic } from "../clock.js";
-import { LockHeldError, UnavailableError } from "../errors.js";
+import { LockHeldError, UnavailableError, UpgradingError } from "../errors.js";
 import type { LockState } from "../types.js";
 import type { Session } from "./session.js";
 import { type Scope, sleep } from "./sync.js";
@@ -13,7 +13,7 @@ export async function waitUntilFree(session: Session, name: string, wait: number
     const limit = wait > 0 ? Math.min(Math.max(left(), SWITCH_TIME), CALL_TIME) : CALL_TIME;
     try {
       const state = await get(session, name, monotonic() + limit, scope);
-      if (isFree(state)) return;
+      if (isFree(name, state)) return;
       if (left() <= 0) throw heldError(name, state);
     } catch (error) {
       const mayRetry = error instanceof UnavailableError && left() > 0;
@@ -38,10 +38,10 @@ async function get(session: Session, name: string, deadline: number, scope: Scop
   return body as unknown as LockState;
 }
 
-function isFree({ free, holders, holding, waiting }: LockState): boolean {
-  const allExpired = holding === holders.filter(({ expired }) => expired).length;
-  const seemsFree = allExpired && !waiting;
-  return free ?? seemsFree; // older nodes do not report `free`
+/** Only the node can decide whether a lock has expired. */
+function isFree(lockName: string, { free }: LockState): boolean {
+  if (free !== undefined) return free;
+  throw new UpgradingError("the node does not report whether a lock is free: upgrade all nodes", { lockName });
 }
 
 function heldError(name: string, { holders, waiting }: LockState): LockHeldError {

@@ -90,7 +90,7 @@ export class LongWait {
     }, HEARTBEAT_LEAD);
   }
 
-  /** One silent wait suggests a frozen node. A second in a row suggests an older node or a buffering proxy. */
+  /** One silent wait suggests a frozen node. A second in a row suggests a proxy that withholds heartbeats. */
   #noteMissingHeartbeat(): void {
     const { node } = this.#try;
     if (this.#silentAt?.delete(node)) node.heartbeats.lose();

@@ -23,7 +23,7 @@ export class Node {
   readonly heartbeats = new HeartbeatTrust();
   /** When a waiter last left this node for lack of a sign of life. */
   lastLateWait = Number.NEGATIVE_INFINITY;
-  /** The Sema-Leader header of the last response. Older nodes do not send it, and a proxy may remove it. */
+  /** The Sema-Leader header of the last response. A proxy may remove it. */
   leader: unknown;
 
   constructor(endpoint: Endpoint, address: string) {

@@ -114,7 +114,7 @@ export class Position {
     if (!attempt.needsUndo) {
       // A node checks the rate before it queues a wait. An undo would count toward that rate, and is never rejected.
       const isRateLimited = error.retryAfter !== undefined;
-      if (!isRateLimited) attempt.needsUndo = true; // older nodes may reject a wait that stays queued
+      if (!isRateLimited) attempt.needsUndo = true; // a node may reject a wait that stays queued
       throw error;
     }
     if (!attempt.retry) return;

@@ -33,9 +33,6 @@ const ERRORS = new Map<unknown, typeof SemaError>([
 /** The other error codes that mean that a request had no effect, unless it was waiting in a queue. */
 const WITHOUT_EFFECT = ["NOT_LEADER", "OVERLOADED", "CLOSED"];
 
-/** How an older node rejects the options that it does not have. */
-const UNKNOWN_OPTION = /(no|unknown) field "(atMost|also)"/;
-
 export interface Expectation {
   /** The request, whose values a result must repeat. */
   path?: string;
@@ -99,8 +96,7 @@ function toError({ code, message, reason }: NodeError, retryAfter: number, { loc
     return new Failure(`${code}: ${message}`, { maybeApplied, fault: faultOf(code), retryAfter, fromNode: true });
   }
   if (type === NotHeldError && reason) return lossError(lockName ?? "", reason === "maximum" ? "maximum" : "revoked");
-  const lacksOption = code === "INVALID" && UNKNOWN_OPTION.test(message);
-  if (lacksOption || code === "NO_SUCH_PATH") {
+  if (code === "NO_SUCH_PATH") {
     return new UpgradingError(`the node does not support the request: upgrade all nodes (${message})`, { lockName });
   }
   const details: { lockName?: string; retryAfter?: number } = {};

@@ -5,15 +5,12 @@ import type { ClusterStatus, NodeStatus } from "../types.js";
 const reached = (view: ClusterStatus) => view.nodes.filter((node) => !node.error);
 const ids = (nodes: ClusterStatus["nodes"]) => nodes.map((node) => node.id).join(", ");
 
-/** The Raft term in which a cluster is bootstrapped. Every leader has a later one. */
-const INITIAL_TERM = 1;
-
-/** Reports whether a view is from an older node with an empty disk, which reports only itself, as healthy. */
-function hasNotJoined({ nodes }: ClusterStatus): boolean {
-  return nodes.length === 1 && nodes.every((node) => !node.leader && node.term <= INITIAL_TERM);
+/** Reports whether a view is from a node that is not a member yet, which reports only itself, with an error. */
+function isJoining(view: ClusterStatus): boolean {
+  return view.nodes.length === 1 && reached(view).length === 0;
 }
 
-/** Reports whether two statuses describe the same member. Older nodes report only its ID. */
+/** Reports whether two statuses describe the same member. A joining node has only an ID. */
 function sameMember(a: NodeStatus, b: NodeStatus): boolean {
   if (a.member && b.member) return a.member === b.member;
   return a.id === b.id;
@@ -31,18 +28,6 @@ function sameMembers(a: ClusterStatus, b: ClusterStatus): boolean {
   return ids(a.nodes) === ids(b.nodes) && a.nodes.every((node) => hasMember(b, node));
 }
 
-/** Corrects the view of an older node, which reports any process with a member's ID as that member. */
-function markEmptyDisks(view: ClusterStatus): ClusterStatus {
-  const hadElection = view.nodes.some((node) => node.term > INITIAL_TERM);
-  if (!hadElection || !view.clusterId) return view;
-  const error = "no leader has reached the node, which may have an empty disk";
-  const nodes = view.nodes.map((node) => {
-    const unverified = !node.member && !node.error;
-    return unverified && node.term <= INITIAL_TERM ? { ...node, state: "unreachable", error } : node;
-  });
-  return { ...view, nodes };
-}
-
 function sameCluster(views: ClusterStatus[], { clusterId }: ClusterStatus): ClusterStatus[] {
   return views.filter((view) => view.clusterId === clusterId);
 }
@@ -52,9 +37,8 @@ function bestOf(views: ClusterStatus[]): ClusterStatus {
   const endpoints = (view: ClusterStatus) => (view.clusterId ? sameCluster(views, view).length : 0);
   const term = (view: ClusterStatus) => view.term;
   const reachedNodes = (view: ClusterStatus) => reached(view).length;
-  const versions = (view: ClusterStatus) => view.nodes.filter((node) => node.version).length;
   return views.reduce((best, view) => {
-    for (const measure of [endpoints, term, reachedNodes, versions]) {
+    for (const measure of [endpoints, term, reachedNodes]) {
       const lead = measure(view) - measure(best);
       if (lead > 0) return view;
       if (lead < 0) return best;
@@ -65,9 +49,8 @@ function bestOf(views: ClusterStatus[]): ClusterStatus {
 
 /** Adds the members that only other views of the same cluster have reached. */
 function complete(best: ClusterStatus, related: ClusterStatus[]): ClusterStatus {
-  const joined = related.filter((view) => !hasNotJoined(view));
   const running = new Map<string, NodeStatus>();
-  for (const node of [...joined, best].flatMap(reached)) {
+  for (const node of [...related, best].flatMap(reached)) {
     if (hasMember(best, node)) running.set(node.id, node);
   }
   return { ...best, nodes: best.nodes.map((node) => running.get(node.id) ?? node) };
@@ -80,7 +63,7 @@ function disagreement(view: ClusterStatus, best: ClusterStatus): string | undefi
     const risk = "two clients could hold the same lock, so correct the endpoints";
     return `belongs to another cluster, ${view.clusterId}: ${risk}`;
   }
-  if (view !== best && hasNotJoined(view)) return "is not a member: it has lost its disk, or waits to be added";
+  if (view !== best && isJoining(view)) return "is not a member: it has lost its disk, or waits to be added";
   if (!sameMembers(view, best)) return "has a different list of members: it is behind, or was removed";
   return undefined;
 }
@@ -105,8 +88,7 @@ function nodeWarnings(completed: ClusterStatus, related: ClusterStatus[]): Set<s
 }
 
 /** Returns the best view, completed from other views of the same cluster. Both maps are by endpoint. */
-export function combine(reported: Map<string, ClusterStatus>, failures: Map<string, string>): ClusterStatus {
-  const views = new Map([...reported].map(([endpoint, view]) => [endpoint, markEmptyDisks(view)]));
+export function combine(views: Map<string, ClusterStatus>, failures: Map<string, string>): ClusterStatus {
   const all = [...views.values()];
   const best = bestOf(all);
   const related = sameCluster(all, best);
@@ -114,7 +96,8 @@ export function combine(reported: Map<string, ClusterStatus>, failures: Map<stri
 
   const warnings = [...failures].map(([endpoint, why]) => `cannot query ${endpoint} (${why})`);
   for (const [endpoint, view] of views) {
-    const subject = reached(view).length === 1 ? ids(reached(view)) : "the node"; // every node reaches itself
+    const source = isJoining(view) ? view.nodes : reached(view); // every member reaches itself
+    const subject = source.length === 1 ? ids(source) : "the node";
     for (const problem of [disagreement(view, best), missedMembers(view, best, completed)]) {
       if (problem) warnings.push(`${subject} at ${endpoint} ${problem}`);
     }

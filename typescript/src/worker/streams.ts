@@ -38,7 +38,7 @@ export class Streams {
   #wasEstablished = false;
   /** The gRPC client ID for each `client` of the HTTP API. It depends on the caller's identity. */
   #clientIds = new Map<unknown, string>();
-  /** A node has reported a client ID. Older nodes do not, and get only HTTP requests. */
+  /** A node has reported a client ID. Behind a proxy that removes it, a node gets only HTTP requests. */
   #supported = false;
   #token: unknown;
   #context: unknown;

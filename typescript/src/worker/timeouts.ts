@@ -66,7 +66,7 @@ export const FIRST_PROBE_AFTER = 2 * FIRST_HEARTBEAT_AFTER;
 export const POLL_INTERVAL = MAX_SILENCE - SWITCH_TIME;
 /** A heartbeat that arrives this long before the result was not buffered. */
 export const HEARTBEAT_LEAD = 100;
-/** How long a waiter expects no heartbeats from an endpoint that has led to an older node or a buffering proxy. */
+/** How long a waiter expects no heartbeats from an endpoint that has led to a proxy that withholds them. */
 export const HEARTBEAT_DISTRUST_TIME = 60_000;
 /** A longer wait is sent as several requests, so that proxies do not time out and a dead waiter leaves the queue. */
 export const MAX_WAIT_PER_REQUEST = 20_000;
