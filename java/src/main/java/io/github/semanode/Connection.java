@@ -9,7 +9,7 @@ import org.jspecify.annotations.Nullable;
  * resolves the host name and reads the credentials again. Only a stream whose credentials were rejected is replaced.
  *
  * <p>Renewals have a stream of their own. A node stops reading a stream when too many calls are pending on it, and
- * after it has denied or rate-limited one. On an older node that includes a probe, so this stream sends none.
+ * after it has denied or rate-limited one. The stream of the renewals carries no probes.
  */
 final class Connection {
     private final Cluster cluster;

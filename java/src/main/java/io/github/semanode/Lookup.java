@@ -84,8 +84,9 @@ final class Lookup implements Watchdog.Dependent {
         List<Info> infos = response.getHoldersList();
         boolean isHeld = response.getInfo().getToken() != 0;
         boolean nodeListsNoHolders = isHeld && infos.isEmpty() && page.afterToken == 0;
-        if (nodeListsNoHolders) { // its version has only mutexes
-            infos = List.of(response.getInfo());
+        if (nodeListsNoHolders) { // an empty result would report the lock as free
+            finish(new UpgradingException(describe("the node does not list its holders: upgrade all nodes"), name));
+            return;
         }
         infos.stream().filter(info -> !info.getExpired()).forEach(holders::add);
         boolean mayHaveMore = response.getTruncated() || infos.size() == PAGE_SIZE;

@@ -107,7 +107,7 @@ class DetachTest extends VirtualTimeFixture {
     }
 
     @Test
-    void acceptsAnOlderNodeThatOmitsTheCreationTime() {
+    void acceptsARenewalThatOmitsTheCreationTime() {
         Hold hold = hold(lock);
         Background<Boolean> detach = Background.run(hold::detach);
         next(TOUCH).renew(Info.Builder::clearCreatedAt);

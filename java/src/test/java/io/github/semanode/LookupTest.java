@@ -22,9 +22,9 @@ class LookupTest extends VirtualTimeFixture {
     }
 
     @Test
-    void nodeWithoutSemaphoresReportsItsHolderAsInfo() {
+    void missingListOfHoldersIsAnErrorInsteadOfAFreeLock() {
         next(GET).describe(GetResponse.newBuilder().setInfo(Info.newBuilder().setToken(7)));
-        assertThat(get.result().holders()).extracting(LockState.Holder::token).containsExactly(7L);
+        assertThat(get.failure()).isInstanceOf(UpgradingException.class);
     }
 
     @Test

@@ -243,6 +243,7 @@ class SpreadRoundsTest extends VirtualTimeFixture {
     }
 
     private static GetResponse.Builder waiting(int waiters) {
-        return GetResponse.newBuilder().setInfo(Info.newBuilder().setToken(1).setWaiting(waiters));
+        Info.Builder holder = Info.newBuilder().setToken(1).setWaiting(waiters);
+        return GetResponse.newBuilder().setInfo(holder).addHolders(holder);
     }
 }
