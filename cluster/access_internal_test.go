@@ -27,7 +27,7 @@ func TestAccessLogRateLimitsWarnings(t *testing.T) {
 		want  string // words of the expected log line; "" if none is expected
 	}{
 		{"no node checks", 0, map[string]string{"n1": accessmode.Open, "n2": accessmode.Open}, ""},
-		{"older versions report nothing", 0, map[string]string{"n1": file, "n2": "", "n3": accessmode.None}, ""},
+		{"the mode of one is unknown", 0, map[string]string{"n1": file, "n2": "", "n3": accessmode.None}, ""},
 		{"one is open", 0, map[string]string{"n1": file, "n2": accessmode.Open}, "[WARN]  access control can be bypassed: node=n2 lacks=--access-file others=n1"},
 		{"unchanged", 23 * time.Hour, map[string]string{"n1": file, "n2": accessmode.Open}, ""},
 		{"unchanged for a day", time.Hour, map[string]string{"n1": file, "n2": accessmode.Open}, "[WARN]  access control can be bypassed: node=n2"},

@@ -214,15 +214,15 @@ func TestStalledFollowerWaitsIfAnotherVoterIsDown(t *testing.T) {
 	})
 }
 
-// A node of an older release reports no stall, and exits at its timeout. The others must survive that.
-func TestSharedStallInMixedCluster(t *testing.T) {
+// A node with a longer timeout reports no stall yet. The others must survive if it is killed.
+func TestSharedStallWithNodeThatReportsNone(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
-	for name, position := range map[string]int{"older leader": 0, "older follower": 1} {
+	for name, position := range map[string]int{"leader": 0, "follower": 1} {
 		runSimulated(t, name, func(t *testing.T) {
 			s := startStallTest(t, 3)
-			older := s.ids[position]
-			s.restartWith(older, func(cfg *cluster.Config) { cfg.WatchdogTimeout = 24 * time.Hour }) // never warns
+			silent := s.ids[position]
+			s.restartWith(silent, func(cfg *cluster.Config) { cfg.WatchdogTimeout = 24 * time.Hour }) // never warns
 			s.awaitHealthy()
 			testutil.Until(t, "the roles are as before", func() bool {
 				leader := s.leader()
@@ -233,7 +233,7 @@ func TestSharedStallInMixedCluster(t *testing.T) {
 			})
 			s.stall(s.ids...)
 			time.Sleep(watchdogTimeout + time.Second/2)
-			s.kill(older)
+			s.kill(silent)
 			time.Sleep(2 * watchdogTimeout)
 			s.resume(s.ids...)
 			s.expectService()

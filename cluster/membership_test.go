@@ -341,6 +341,7 @@ func TestInvalidMembershipChangesAreRejected(t *testing.T) {
 			"ID with @":                   {wire.JoinRequest{ID: "n@1", Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrInvalid},
 			"empty address":               {wire.JoinRequest{ID: "n9", Incarnation: [16]byte{1}, Level: fsm.Level}, sema.ErrInvalid},
 		} {
+			c.req.Protocol = wire.CurrentProtocol
 			if _, err := members.Join(ctx, c.req); !errors.Is(err, c.want) {
 				t.Errorf("%s: got %v, want %v", name, err, c.want)
 			}
@@ -502,7 +503,8 @@ func TestAddressChangeOfNonMemberIsRejected(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		members := h.leader().Backend().(wire.Membership)
-		_, err := members.Join(context.Background(), wire.JoinRequest{ID: "n4", Incarnation: [16]byte{4}, RaftAddr: "127.0.0.1:1", Moves: true, Level: fsm.Level})
+		_, err := members.Join(context.Background(), wire.JoinRequest{ID: "n4", Incarnation: [16]byte{4}, RaftAddr: "127.0.0.1:1", Moves: true, Level: fsm.Level,
+			Protocol: wire.CurrentProtocol})
 		if !errors.Is(err, sema.ErrNotFound) {
 			t.Errorf("got %v, want ErrNotFound", err)
 		}
@@ -548,7 +550,7 @@ func TestDuplicateRemovalKeepsNewIncarnation(t *testing.T) {
 			t.Errorf("got member %q, %v, want a different incarnation than %q", now, err, name)
 		}
 		h.awaitVoters("n1", "n2", "n3")
-		if err := membership().Remove(ctx, wire.RemoveRequest{ID: "n1"}); err != nil { // the request of an older client
+		if err := membership().Remove(ctx, wire.RemoveRequest{ID: "n1"}); err != nil { // without a member name
 			t.Fatal(err)
 		}
 		h.awaitVoters("n2", "n3")

@@ -16,14 +16,14 @@ func run(t *testing.T, script string, args ...string) {
 	}
 }
 
-// oldImage is the image of the oldest supported version.
-const oldImage = "semanode:787eaa9"
+// oldImage is the image of the previous release.
+const oldImage = "semanode:abcf784b"
 
 // makeOldImage builds [oldImage].
 func makeOldImage(t *testing.T) {
 	t.Helper()
 	run(t, `
-		../../compat/sources 787eaa9 "$2"
+		../../compat/sources abcf784b "$2"
 		CGO_ENABLED=0 go build -C "$2" -trimpath -buildvcs=false -ldflags "-s -w" -o semanode ./cmd/semanode
 		go run ../image -tag "$1" -load "$2/image.tar" "$2/semanode"
 		docker load -q -i "$2/image.tar"`, oldImage, t.TempDir())

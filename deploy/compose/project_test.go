@@ -46,11 +46,10 @@ func newProject(t *testing.T, command ...string) *project {
 	return p
 }
 
-// withOldNodes returns the same project with nodes of the oldest supported version.
+// withOldNodes returns the same project with nodes of the previous release.
 func (p project) withOldNodes() *project {
 	makeOldImage(p.T)
 	p.image = oldImage
-	p.files += ":testdata/initial-members.yaml"
 	return &p
 }
 

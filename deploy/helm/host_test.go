@@ -39,12 +39,11 @@ func (h *host) docs(section string) []string {
 	return h.Commands("docs/operating/helm.md", section)
 }
 
-// installForOldRelease returns the documented installation with existing certificates, without the value that older
-// charts and images reject. It also omits the creation of the namespace, which the host already has.
-func (h *host) installForOldRelease() string {
+// installCommand returns the documented installation with existing certificates. It omits the creation of the namespace,
+// which the host already has.
+func (h *host) installCommand() string {
 	h.t.Helper()
-	omit := strings.NewReplacer("kubectl create namespace sema\n", "", " --set clockTokens=true", "")
-	return omit.Replace(h.docs("Certificates without cert-manager")[0])
+	return strings.Replace(h.docs("Certificates without cert-manager")[0], "kubectl create namespace sema\n", "", 1)
 }
 
 func (h *host) done(step string) {

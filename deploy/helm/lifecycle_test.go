@@ -15,8 +15,8 @@ import (
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 
-// previousRelease is the last release before the chart.
-const previousRelease = "2e654401"
+// previousRelease is the release from which a rolling upgrade must work.
+const previousRelease = "abcf784b"
 
 // TestLifecycle runs the commands in docs/operating/helm.md and the repairs in docs/operating/kubernetes.md, while an application holds
 // locks with its access token. It installs the previous release, and upgrades to this checkout as v1.0.1.
@@ -28,7 +28,7 @@ func TestLifecycle(t *testing.T) {
 	h := newHost(t)
 	h.Publish("v1.0.1")
 	h.pushPreviousRelease()
-	h.Run(strings.ReplaceAll(h.installForOldRelease(), "image.tag=v1.0.0", "image.tag=previous"))
+	h.Run(strings.ReplaceAll(h.installCommand(), "image.tag=v1.0.0", "image.tag=previous"))
 	expectContains(t, h.field("pod/semanode-0", ".spec.containers[0].image"), ":previous")
 	h.withoutRestarts(func() { h.Run(upgrade + "image.jobsTag=v1.0.1") })
 	h.done("installed")

@@ -12,7 +12,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 )
 
-// platformValues sets the values that the chart of firstChartRelease lacks.
+// platformValues sets the values that a platform's policies can require.
 const platformValues = "jobPodLabels.team=jobs,jobPodAnnotations.mesh=disabled,networkPolicy.allowMetrics=true"
 
 func TestJobsHaveTheirOwnLabelsAndAnnotations(t *testing.T) {

@@ -7,9 +7,6 @@ import (
 	"testing"
 )
 
-// firstChartRelease is the first release that has the chart.
-const firstChartRelease = "c558840e"
-
 // TestUpgradeFromReleasedChart upgrades an installation of the released chart with --reuse-values, which must not restart
 // a node. It then lets the upgrade check run under a policy that requires a label.
 func TestUpgradeFromReleasedChart(t *testing.T) {
@@ -17,8 +14,8 @@ func TestUpgradeFromReleasedChart(t *testing.T) {
 	h.Publish("v1.0.0")
 	sources, err := filepath.Abs("../../compat/sources")
 	must(t, err)
-	h.Run(fmt.Sprintf("'%s' %s release deploy/helm/semanode", sources, firstChartRelease))
-	h.Run(strings.ReplaceAll(h.installForOldRelease(), "deploy/helm/", "release/deploy/helm/"))
+	h.Run(fmt.Sprintf("'%s' %s release deploy/helm/semanode", sources, previousRelease))
+	h.Run(strings.ReplaceAll(h.installCommand(), "deploy/helm/", "release/deploy/helm/"))
 	h.withoutRestarts(func() { h.Run(upgrade + "replicas=3") })
 	expectContains(t, h.Run("helm get notes semanode -n sema"), "semanode.sema.svc:7362,semanode-ready.sema.svc:7362")
 	h.done("upgraded")

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// previousRelease is the last release whose manual scaled only with kubectl, and whose nodes exit in a quarantine.
-const previousRelease = "2e654401"
+// previousRelease is the release from which a rolling upgrade must work.
+const previousRelease = "abcf784b"
 
 // TestUpgradeFromRelease upgrades an installation of the previous release in place, and rolls its image back, while
 // clients hold locks.
@@ -42,11 +42,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	h.Quarantine("semanode-1")
 	h.Edit(overlay, "previous", "v1.0.1")
 	h.wantUpgradeRefused("cannot lose a voter")
-	// The save fails if it coincides with one of the container's restarts.
-	h.Await("deploy/kubernetes/save-volume sema semanode-1 semanode-1.backup")
-	h.wantSaved("semanode-1.backup", "kept")
-	_, replace := h.QuarantineSteps("semanode-1")
-	h.Run("pod=semanode-1 backup=semanode-1.backup\n" + replace)
+	h.RecoverQuarantined("semanode-1")
 	h.Ready()
 	h.wantPods(3, "previous")
 	h.done("quarantined pod of the previous release recovered")

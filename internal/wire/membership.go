@@ -3,8 +3,10 @@ package wire
 import (
 	"context"
 	"errors"
+	"strconv"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/transport/semav1"
 )
 
 // Membership is a [Backend] that supports membership changes. Its methods return
@@ -34,8 +36,25 @@ type JoinRequest struct {
 	Level       int    // the highest feature level that the node supports; see package fsm
 	Moves       bool   // only update a member's RaftAddr; fails with [sema.ErrNotFound] for a non-member
 	Access      string // as in [sema.NodeStatus]; if empty, it is not compared with the other nodes
+	Protocol    Protocol
+}
 
-	SupportsClockTokens bool // the node's version can apply a log with clock tokens
+// JoinToWire encodes a request.
+func JoinToWire(r JoinRequest) *semav1.JoinRequest {
+	return &semav1.JoinRequest{Id: r.ID, Incarnation: r.Incarnation[:], RaftAddr: r.RaftAddr, Level: uint32(r.Level),
+		Moves: r.Moves, Access: r.Access, Protocol: uint32(r.Protocol),
+		SupportsClockTokens: r.Protocol.Supported()} // a leader of abcf784b reads it
+}
+
+// JoinFromWire decodes a request. It does not validate the result.
+func JoinFromWire(m *semav1.JoinRequest) (JoinRequest, error) {
+	r := JoinRequest{ID: m.GetId(), RaftAddr: m.GetRaftAddr(), Moves: m.GetMoves(), Level: int(m.GetLevel()),
+		Access: m.GetAccess(), Protocol: ProtocolFromWire(m.GetProtocol(), m.GetSupportsClockTokens())}
+	if n := len(m.GetIncarnation()); n != 0 && n != len(r.Incarnation) {
+		return r, &sema.InvalidError{Field: "incarnation", Value: strconv.Itoa(n) + " bytes", Limit: "0 or 16 bytes"}
+	}
+	copy(r.Incarnation[:], m.GetIncarnation())
+	return r, nil
 }
 
 // Validate checks the request and returns all errors, joined.

@@ -109,17 +109,19 @@ type IdentifyResponse struct {
 	FounderDisks string `protobuf:"bytes,12,opt,name=founder_disks,json=founderDisks,proto3" json:"founder_disks,omitempty"`
 	// The node's member name. Empty until it participates in the cluster.
 	Member string `protobuf:"bytes,13,opt,name=member,proto3" json:"member,omitempty"`
-	// The highest feature level that the node supports. 0 means 1.
+	// The highest feature level that the node supports.
 	Level uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`
 	// 16 random bytes, generated at each start. They distinguish a node from a copy of its disk.
-	// Empty if the node's version does not report them.
 	Process []byte `protobuf:"bytes,15,opt,name=process,proto3" json:"process,omitempty"`
 	// The caller's Raft address in the membership at membership_index, if it is a member.
 	MemberRaftAddr string `protobuf:"bytes,16,opt,name=member_raft_addr,json=memberRaftAddr,proto3" json:"member_raft_addr,omitempty"`
 	// The namespace in which the cluster was bootstrapped, or is being bootstrapped. Empty if it has none.
 	Namespace string `protobuf:"bytes,17,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// True if the node is configured for clock tokens, or its state has them.
-	ClockTokens   bool `protobuf:"varint,18,opt,name=clock_tokens,json=clockTokens,proto3" json:"clock_tokens,omitempty"`
+	ClockTokens bool `protobuf:"varint,18,opt,name=clock_tokens,json=clockTokens,proto3" json:"clock_tokens,omitempty"`
+	// The number of the node's protocol. A starting node exits if a member's is too low. 0 means 1 if
+	// process is set, because abcf784b states none.
+	Protocol      uint32 `protobuf:"varint,19,opt,name=protocol,proto3" json:"protocol,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -280,6 +282,13 @@ func (x *IdentifyResponse) GetClockTokens() bool {
 	return false
 }
 
+func (x *IdentifyResponse) GetProtocol() uint32 {
+	if x != nil {
+		return x.Protocol
+	}
+	return 0
+}
+
 var File_sema_v1_door_proto protoreflect.FileDescriptor
 
 const file_sema_v1_door_proto_rawDesc = "" +
@@ -288,7 +297,7 @@ const file_sema_v1_door_proto_rawDesc = "" +
 	"\x0fIdentifyRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\fR\vincarnation\x12\x16\n" +
-	"\x06member\x18\x03 \x01(\tR\x06member\"\xb8\x04\n" +
+	"\x06member\x18\x03 \x01(\tR\x06member\"\xd4\x04\n" +
 	"\x10IdentifyResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\fR\vincarnation\x12\x1d\n" +
@@ -309,7 +318,8 @@ const file_sema_v1_door_proto_rawDesc = "" +
 	"\aprocess\x18\x0f \x01(\fR\aprocess\x12(\n" +
 	"\x10member_raft_addr\x18\x10 \x01(\tR\x0ememberRaftAddr\x12\x1c\n" +
 	"\tnamespace\x18\x11 \x01(\tR\tnamespace\x12!\n" +
-	"\fclock_tokens\x18\x12 \x01(\bR\vclockTokens2G\n" +
+	"\fclock_tokens\x18\x12 \x01(\bR\vclockTokens\x12\x1a\n" +
+	"\bprotocol\x18\x13 \x01(\rR\bprotocol2G\n" +
 	"\x04Door\x12?\n" +
 	"\bIdentify\x12\x18.sema.v1.IdentifyRequest\x1a\x19.sema.v1.IdentifyResponseB2Z0github.com/semanode/sema/transport/semav1;semav1b\x06proto3"
 

@@ -3389,14 +3389,17 @@ type JoinRequest struct {
 	// The node is already a member, and only its address may have changed. The call fails with
 	// NOT_FOUND if it is not a member.
 	Moves bool `protobuf:"varint,4,opt,name=moves,proto3" json:"moves,omitempty"`
-	// The highest feature level that the node supports. 0 means 1.
+	// The highest feature level that the node supports.
 	Level uint32 `protobuf:"varint,5,opt,name=level,proto3" json:"level,omitempty"`
 	// See Node.access.
 	Access string `protobuf:"bytes,6,opt,name=access,proto3" json:"access,omitempty"`
-	// True if the node's version supports clock tokens, whatever its configuration.
+	// True in every supported release. A leader of abcf784b requires it in a cluster with clock tokens.
 	SupportsClockTokens bool `protobuf:"varint,7,opt,name=supports_clock_tokens,json=supportsClockTokens,proto3" json:"supports_clock_tokens,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// The number of the node's protocol. The leader rejects a node whose number is too low. 0 means 1
+	// if supports_clock_tokens is set, because abcf784b states none.
+	Protocol      uint32 `protobuf:"varint,8,opt,name=protocol,proto3" json:"protocol,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JoinRequest) Reset() {
@@ -3476,6 +3479,13 @@ func (x *JoinRequest) GetSupportsClockTokens() bool {
 		return x.SupportsClockTokens
 	}
 	return false
+}
+
+func (x *JoinRequest) GetProtocol() uint32 {
+	if x != nil {
+		return x.Protocol
+	}
+	return 0
 }
 
 type JoinResponse struct {
@@ -5094,7 +5104,7 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\vdisk_needed\x18\x06 \x01(\x04R\n" +
 	"diskNeeded\x12\x14\n" +
 	"\x05least\x18\a \x01(\x04R\x05least\x12\x19\n" +
-	"\bleast_of\x18\b \x01(\tR\aleastOf\"\xd4\x01\n" +
+	"\bleast_of\x18\b \x01(\tR\aleastOf\"\xf0\x01\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\fR\vincarnation\x12\x1b\n" +
@@ -5102,7 +5112,8 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x05moves\x18\x04 \x01(\bR\x05moves\x12\x14\n" +
 	"\x05level\x18\x05 \x01(\rR\x05level\x12\x16\n" +
 	"\x06access\x18\x06 \x01(\tR\x06access\x122\n" +
-	"\x15supports_clock_tokens\x18\a \x01(\bR\x13supportsClockTokens\"$\n" +
+	"\x15supports_clock_tokens\x18\a \x01(\bR\x13supportsClockTokens\x12\x1a\n" +
+	"\bprotocol\x18\b \x01(\rR\bprotocol\"$\n" +
 	"\fJoinResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"#\n" +
 	"\x11FindMemberRequest\x12\x0e\n" +

@@ -85,9 +85,7 @@ func (h *Host) Quarantine(pod string) {
 
 	inPod := "kubectl -n sema exec " + pod + " -- "
 	second := inPod + "'" + strings.Join(n.args, "' '") + "' --data-dir=/data/copy --raft-addr=:17373 --grpc-addr=:17362 --metrics-addr="
-	if strings.Contains(h.Run(inPod+"semanode serve --help"), "--on-quarantine") { // earlier releases always exit
-		second += " --on-quarantine=exit"
-	}
+	second += " --on-quarantine=exit"
 	const reason = "copy of a running member"
 	if out, err := h.Try(second); !strings.Contains(out, reason) {
 		h.t.Fatalf("the second process of %s was not quarantined: %v\n%s", pod, err, out)

@@ -41,7 +41,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
-            # Variables instead of flags, so that earlier images still start.
+            # Turning these variables into flags would restart every pod.
             - name: SEMANODE_ON_QUARANTINE # keeps the container running, so that its data can be saved
               value: wait
             - name: SEMANODE_NAMESPACE # keeps a clone of a new cluster's volumes from starting in another namespace

@@ -2,7 +2,6 @@ package admincmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -46,10 +45,6 @@ func (s *statusCmd) checkLocalTolerance(cmd *cobra.Command) error {
 		return quorum.Sample{Status: st, Views: []rpcclient.View{{Endpoint: node, Status: st}}}, err
 	}
 	err := s.checkTolerance(cmd, query)
-	var noSocket *socketError
-	if errors.As(err, &noSocket) && noSocket.inUse {
-		return fmt.Errorf("%w; for a node of release 787eaa9, use --endpoints instead", err)
-	}
 	if err != nil || !s.ready {
 		return err
 	}

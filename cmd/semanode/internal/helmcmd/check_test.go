@@ -339,6 +339,8 @@ func fakeCluster(t *testing.T, description string) func(context.Context) (quorum
 		}
 		for ordinal, word := range strings.Fields(description) {
 			n := sema.NodeStatus{ID: fmt.Sprint("my-sema-", ordinal), Voter: word != "joining", State: "follower", Term: 2, CommitIndex: 9, AppliedIndex: 9}
+			n.Member = n.ID
+			n.Level = 6
 			switch {
 			case word == "-":
 				continue

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -25,6 +26,26 @@ func Query(ctx context.Context, c *client.Client) (Sample, error) {
 	var views []rpcclient.View
 	status, err := c.Status(rpcclient.WatchViews(ctx, &views))
 	return Sample{Status: status, Views: views}, err
+}
+
+// checkReleases returns an error if a member runs a release that is too old for a rolling upgrade to this one. Such a node
+// reports no member name, and also drops those of its peers, so one view with the name is enough.
+func (s Sample) checkReleases() error {
+	hasName := map[string]bool{}
+	for _, view := range s.Views {
+		for _, n := range view.Status.Nodes {
+			respondedAsMember := view.Status.ClusterID != "" && n.Err == "" && n.State != "joining"
+			if respondedAsMember {
+				hasName[n.ID] = hasName[n.ID] || n.Member != ""
+			}
+		}
+	}
+	maps.DeleteFunc(hasName, func(_ string, has bool) bool { return has })
+	if len(hasName) == 0 {
+		return nil
+	}
+	tooOld := strings.Join(slices.Sorted(maps.Keys(hasName)), ", ")
+	return Permanent(fmt.Errorf("the release on %s is too old to work with this one: %s", tooOld, wire.UpgradePaths))
 }
 
 // leader returns the leader with the highest term in any view.
@@ -81,13 +102,10 @@ func sameMember(n sema.NodeStatus, m Member) bool { return n.ID == m.ID && n.Vot
 
 // problem returns the reason why n is not healthy, or "". endpoint reported n. term is the leader's term, and committed
 // is an index that the leader has recently committed.
-//
-// Older releases report any process that has a member's ID and address as that member. But a leader replicates only to
-// the member's own disk, so such a process never reaches the leader's term and index.
 func problem(n sema.NodeStatus, endpoint string, term, committed uint64) string {
 	inOffice := n.State == "leader" && n.Leader
-	knowsNoLeader := n.Version != "" && n.Level == 0 // older releases report neither field
-	reached := min(n.CommitIndex, n.AppliedIndex)    // after a restart, only a leader can raise the commit index
+	knowsNoLeader := n.Level == 0
+	reached := min(n.CommitIndex, n.AppliedIndex) // after a restart, only a leader can raise the commit index
 	switch {
 	case n.Err != "":
 		return fmt.Sprintf("is unreachable from %s (%s)", endpoint, n.Err)

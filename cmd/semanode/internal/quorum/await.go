@@ -65,6 +65,9 @@ type checkpoint struct {
 
 // assess compares the members in s with the checkpoint, and renews the checkpoint once it is too old.
 func (c *checkpoint) assess(s Sample) (Members, error) {
+	if err := s.checkReleases(); err != nil {
+		return nil, err
+	}
 	leader, err := s.leader()
 	if err != nil {
 		*c = checkpoint{}

@@ -1,7 +1,6 @@
 // Package quorum decides which members of a cluster are healthy, and whether the cluster can lose a voter.
 //
-// Its checks run before an upgrade, so they must be right for nodes of every release. They rely on what all releases
-// report: each node's Raft state, term and indexes, and whether the queried node reached it.
+// Its checks run before an upgrade, so they must also be right for nodes of the previous release, and reject older ones.
 package quorum
 
 import (

@@ -17,12 +17,12 @@ const patience = 10 * time.Second
 
 type node = sema.NodeStatus
 
-// view returns a cluster of healthy voters with the leader n1, and with only the fields that the first release reports.
-// Each change applies to one node, starting with the last.
+// view returns a cluster of healthy voters with the leader n1. Each change applies to one node, starting with the last.
 func view(size int, changes ...func(*node)) sema.ClusterStatus {
 	st := sema.ClusterStatus{ClusterID: "c"}
 	for i := range size {
-		st.Nodes = append(st.Nodes, node{ID: fmt.Sprint("n", i+1), Voter: true, State: "follower", Term: 4, CommitIndex: 100, AppliedIndex: 100})
+		id := fmt.Sprint("n", i+1)
+		st.Nodes = append(st.Nodes, node{ID: id, Member: id, Voter: true, State: "follower", Term: 4, Level: 6, CommitIndex: 100, AppliedIndex: 100})
 	}
 	st.Nodes[0].State = "leader"
 	st.Nodes[0].Leader = true
@@ -36,7 +36,8 @@ func up(*node) {}
 func down(n *node) {
 	*n = node{ID: n.ID, Voter: n.Voter, State: "unreachable", Err: "connection refused"}
 }
-func emptyDisk(n *node) { *n = node{ID: n.ID, Voter: n.Voter, State: "follower"} }
+func emptyDisk(n *node) { *n = node{ID: n.ID, Member: n.Member, Voter: n.Voter, State: "follower"} }
+func tooOld(n *node)    { n.Member = "" }
 func nonVoter(n *node)  { n.Voter = false }
 
 func fullHistory(n *node)   { n.Warnings = "the history is full, with details" }
@@ -103,7 +104,7 @@ func TestFaultTolerant(t *testing.T) {
 		"shutting down":          {sampleOf(view(3, func(n *node) { n.State = "shutdown" })), "state shutdown"},
 		"earlier term":           {sampleOf(view(3, func(n *node) { n.Term = 3 })), "term 3 instead of 4"},
 		"later term":             {sampleOf(view(3, func(n *node) { n.Term = 5 })), "term 5 instead of 4"},
-		"knows no leader":        {sampleOf(view(3, func(n *node) { n.Version = "v1" })), "n3 is not in contact with the leader"},
+		"knows no leader":        {sampleOf(view(3, func(n *node) { n.Level = 0 })), "n3 is not in contact with the leader"},
 		"started from snapshot":  {sampleOf(view(3, func(n *node) { n.CommitIndex = 0 })), "n3 has not caught up (index 0 of 100)"},
 		"one entry behind":       {sampleOf(view(3, func(n *node) { n.AppliedIndex = 99 })), "n3 has not caught up (index 99 of 100)"},
 		"full disk":              {sampleOf(view(3, func(n *node) { n.Room = sema.Room{DiskFree: 1, DiskNeeded: 2} })), "n3 has a full disk"},
@@ -111,6 +112,9 @@ func TestFaultTolerant(t *testing.T) {
 		"rejected access file":   {sampleOf(view(5, badAccessFile, badAccessFile)), "a rejected access file would keep n4, n5 from restarting"},
 		"rejected and one down":  {sampleOf(view(3, badAccessFile, down)), "2 of 3 voters"},
 		"rejected by non-voter":  {sampleOf(view(4, func(n *node) { badAccessFile(n); nonVoter(n) })), ""},
+		"too old":                {sampleOf(view(5, tooOld)), "the release on n5 is too old to work with this one: either stop all nodes"},
+		"non-voter too old":      {sampleOf(view(4, func(n *node) { tooOld(n); nonVoter(n) })), "on n4 is too old"},
+		"endpoint too old":       {sampleOf(view(3, tooOld, tooOld, tooOld), view(3, tooOld)), "on n3 is too old"},
 		"no leader":              {sampleOf(view(3, up, up, down)), "can reach a leader"},
 		"two clusters":           {sampleOf(twoClusters), "different clusters"},
 		"deposed leader":         {sampleOf(deposedLeader), "1 of 3 voters"},

@@ -65,7 +65,7 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         - name: POD_NAMESPACE
           valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-        # These two are not flags, so that earlier releases still start.
+        # Turning these two into flags would restart every pod.
         - name: SEMANODE_NAMESPACE # keeps a clone of the volumes from starting in another namespace
           {{- if .Values.originalNamespace }}
           value: {{ quote .Values.originalNamespace }}
