@@ -36,8 +36,7 @@ type GetResult struct {
 	// Truncated is true if Holders was cut short to fit in a message. Continue with HoldersAfter.
 	Truncated bool
 	// ExpiresIn is the time until every holder has expired, unless one renews its lock. It covers all
-	// holders, not only those in Holders. It is nil if no holders were requested, or if the node's
-	// version does not report it.
+	// holders, not only those in Holders. It is nil if no holders were requested.
 	ExpiresIn *time.Duration
 	// Reservations lists the oldest 100 reservations, and Reserved is their total number. Both are set
 	// only if holders were requested.

@@ -11,8 +11,7 @@ import (
 // History returns one page of the past and present locks that match q, among those that the caller may read. To read
 // the next page, set q.After to the result's Next.
 //
-// A lock without a record may still have existed: check the result's summaries and gaps. History returns
-// [sema.ErrUpgrading] if the node's version keeps no history.
+// A lock without a record may still have existed: check the result's summaries and gaps.
 func (c *Client) History(ctx context.Context, q sema.HistoryQuery) (sema.History, error) {
 	req := wire.HistoryRequest{HistoryQuery: q}
 	if err := req.Validate(); err != nil {
@@ -32,7 +31,6 @@ func (c *Client) Rank(ctx context.Context, q sema.HistoryQuery, by sema.RankBy) 
 }
 
 // Deadlocks returns the deadlocks that the leader currently suspects and that involve a name with the given prefix.
-// It returns [sema.ErrUpgrading] if the leader's version does not report deadlocks.
 func (c *Client) Deadlocks(ctx context.Context, prefix string) ([]sema.Deadlock, error) {
 	req := wire.DeadlocksRequest{Prefix: prefix}
 	if err := req.Validate(); err != nil {
@@ -44,19 +42,19 @@ func (c *Client) Deadlocks(ctx context.Context, prefix string) ([]sema.Deadlock,
 var _ wire.Historian = (*caller)(nil)
 
 func (c *caller) History(ctx context.Context, req wire.HistoryRequest) (sema.History, error) {
-	resp, _, err := callOptional(ctx, c, readCall, wire.HistoryRequestToWire(req),
-		semav1.NewHistorianClient, semav1.HistorianClient.History, wire.TooOldForHistory)
+	resp, _, err := callService(ctx, c, readCall, wire.HistoryRequestToWire(req),
+		semav1.NewHistorianClient, semav1.HistorianClient.History)
 	return wire.HistoryFromWire(resp), err
 }
 
 func (c *caller) Rank(ctx context.Context, req wire.RankRequest) (sema.Ranking, error) {
-	resp, _, err := callOptional(ctx, c, readCall, wire.RankRequestToWire(req),
-		semav1.NewHistorianClient, semav1.HistorianClient.Rank, wire.TooOldForHistory)
+	resp, _, err := callService(ctx, c, readCall, wire.RankRequestToWire(req),
+		semav1.NewHistorianClient, semav1.HistorianClient.Rank)
 	return wire.RankingFromWire(resp), err
 }
 
 func (c *caller) Deadlocks(ctx context.Context, req wire.DeadlocksRequest) ([]sema.Deadlock, error) {
-	resp, _, err := callOptional(ctx, c, readCall, &semav1.DeadlocksRequest{Prefix: req.Prefix, Within: req.Within},
-		semav1.NewHistorianClient, semav1.HistorianClient.Deadlocks, wire.TooOldForHistory)
+	resp, _, err := callService(ctx, c, readCall, &semav1.DeadlocksRequest{Prefix: req.Prefix, Within: req.Within},
+		semav1.NewHistorianClient, semav1.HistorianClient.Deadlocks)
 	return wire.DeadlocksFromWire(resp.GetDeadlocks()), err
 }

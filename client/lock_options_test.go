@@ -10,7 +10,6 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
@@ -110,8 +109,7 @@ func ignoreEOF(err error) error {
 	return err
 }
 
-// A node that does not support lock options must not grant an exclusive lock instead. Callers get
-// ErrUpgrading, whether the endpoint or the leader is the old node.
+// A node that skips the lock options must not grant an exclusive lock instead, whether it is the endpoint or the leader.
 func TestOldNodesRejectLockOptions(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
 		for _, old := range []string{"endpoint", "leader"} {
@@ -129,15 +127,8 @@ func TestOldNodesRejectLockOptions(t *testing.T) {
 				"TryLock": func() (*client.Lock, error) { return c.TryLock(withTimeout(t, testutil.Timeout), "doc", shared) },
 			} {
 				_, err := lock()
-				if !errors.Is(err, sema.ErrUpgrading) || errors.Is(err, sema.ErrOutcomeUnknown) || errors.Is(err, sema.ErrInvalid) {
-					t.Errorf("%s with lock options and an old %s: got %v, want ErrUpgrading", way, old, err)
-				}
-			}
-			if old == "leader" { // plain gRPC clients depend on the follower to translate the error
-				_, err := rawClient(t, endpoint).Acquire(withTimeout(t, testutil.Timeout), &semav1.AcquireRequest{Name: "doc", Owner: "me",
-					Terms: &semav1.Terms{Timeout: durationpb.New(timeout), Shared: true}})
-				if err = wire.ErrorFromStatus(err); !errors.Is(err, sema.ErrUpgrading) {
-					t.Errorf("plain gRPC call: got %v, want ErrUpgrading", err)
+				if !errors.Is(err, sema.ErrInvalid) || errors.Is(err, sema.ErrOutcomeUnknown) {
+					t.Errorf("%s with lock options and an old %s: got %v, want ErrInvalid", way, old, err)
 				}
 			}
 			if held := leader.Holder("doc"); held.Token != 0 {

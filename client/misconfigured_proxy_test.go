@@ -45,13 +45,12 @@ func respondUnimplemented(message string) http.HandlerFunc {
 	}
 }
 
-// callNewerMethods returns the errors of the calls that an old node does not have.
+// callNewerMethods returns the errors of the calls that report a missing method as ErrUpgrading.
 func callNewerMethods(ctx context.Context, c *client.Client) map[string]error {
 	errs := map[string]error{}
 	_, errs["CountHolds"] = c.CountHolds(ctx, "a")
 	_, errs["History"] = c.History(ctx, sema.HistoryQuery{})
 	_, errs["Revoke"] = c.Revoke(ctx, "a", 1, 0)
-	_, errs["Swap"] = swap(ctx, c, grantForever)
 	for _, err := range c.Watch(ctx, "") {
 		errs["Watch"] = err
 	}

@@ -35,8 +35,8 @@ var _ wire.Revoker = (*caller)(nil)
 // Revoke treats "not held" and "not found" as success if an earlier try may have been applied, because
 // the holder has then most likely released the lock in response to it.
 func (c *caller) Revoke(ctx context.Context, req wire.RevokeRequest) (sema.Info, error) {
-	resp, maybeApplied, err := callOptional(ctx, c, writeCall, wire.RevokeToWire(req),
-		semav1.NewRevokerClient, semav1.RevokerClient.Revoke, wire.TooOldToRevoke)
+	resp, maybeApplied, err := callService(ctx, c, writeCall, wire.RevokeToWire(req),
+		semav1.NewRevokerClient, semav1.RevokerClient.Revoke)
 	if maybeApplied && (errors.Is(err, sema.ErrNotHeld) || errors.Is(err, sema.ErrNotFound)) {
 		info := sema.Info{Status: sema.OwnedBySomeoneElse, Name: req.Name, Token: req.Token}
 		info.SetCutoff(sema.Cutoff{Reason: sema.Revoked})

@@ -3,23 +3,14 @@ package client_test
 import (
 	"context"
 	"errors"
-	"io"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
 )
 
 func swap(ctx context.Context, c *client.Client, steps ...wire.SwapStep) (wire.SwapResult, error) {
@@ -74,53 +65,6 @@ func TestCanceledSwapIsNotSent(t *testing.T) {
 		}
 		if synctest.Wait(); len(node.Requests()) != 1 {
 			t.Errorf("the node received %+v", node.Requests())
-		}
-	})
-}
-
-// nodeWithoutSwap rejects every call of a multiplexed stream, as a node rejects a method that it lacks.
-type nodeWithoutSwap struct {
-	semav1.UnimplementedSemaServer
-	calls atomic.Int32
-}
-
-func (n *nodeWithoutSwap) Exchange(stream semav1.Sema_ExchangeServer) error {
-	unimplemented, err := proto.Marshal(status.New(codes.Unimplemented, "unknown method").Proto())
-	for err == nil {
-		var m *semav1.ExchangeRequest
-		if m, err = stream.Recv(); err == io.EOF {
-			return nil
-		}
-		for _, call := range m.GetCalls() {
-			n.calls.Add(1)
-			answer := &semav1.Answer{Id: call.GetId(), Response: &semav1.Answer_Error{Error: unimplemented}}
-			err = stream.Send(&semav1.ExchangeResponse{Answers: []*semav1.Answer{answer}})
-		}
-	}
-	return err
-}
-
-func TestSwapAtOlderNodeReturnsUpgrading(t *testing.T) {
-	runVirtual(t, func(t *testing.T) {
-		old := new(nodeWithoutSwap)
-		server := grpc.NewServer()
-		semav1.RegisterSemaServer(server, old)
-		addr := serveGRPC(t, server)
-		follower := serve(t, newPeers(t))
-		follower.follow(addr, "")
-		for _, c := range []*client.Client{dial(t, addr), dial(t, follower.addr)} {
-			var wg sync.WaitGroup
-			for range 5 {
-				wg.Go(func() {
-					if _, err := swap(t.Context(), c, grantForever); !errors.Is(err, sema.ErrUpgrading) || errors.Is(err, sema.ErrOutcomeUnknown) {
-						t.Errorf("got %v, want ErrUpgrading", err)
-					}
-				})
-			}
-			wg.Wait()
-		}
-		if n := old.calls.Load(); n != 10 {
-			t.Errorf("%d calls arrived on multiplexed streams, want 10", n)
 		}
 	})
 }

@@ -6,15 +6,12 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
@@ -253,51 +250,6 @@ func TestAdaptersCountAndAuditCalls(t *testing.T) {
 			t.Errorf("%d open calls and %d grants, want 0 and 1", open, a.calls.Acquires(sema.Acquired))
 		}
 		testutil.Until(t, "the denial is audited", func() bool { return strings.Contains(a.log.String(), semav1.Sema_Acquire_FullMethodName) })
-	})
-}
-
-// olderLeader implements the protocol of a version that does not know ChargedCall.
-type olderLeader struct {
-	semav1.UnimplementedSemaServer
-	account atomic.Pointer[wire.Account] // of the latest Release
-}
-
-func (*olderLeader) Exchange(stream grpc.BidiStreamingServer[semav1.ExchangeRequest, semav1.ExchangeResponse]) error {
-	for {
-		m, err := stream.Recv()
-		if err != nil {
-			return err
-		}
-		for _, call := range m.GetCalls() {
-			if call.GetCharged() == nil {
-				return status.Error(codes.Internal, "the call would run without its account")
-			}
-			rejection, _ := proto.Marshal(status.New(codes.Unimplemented, "unknown method").Proto())
-			answer := &semav1.Answer{Id: call.GetId(), Response: &semav1.Answer_Error{Error: rejection}}
-			if err := stream.Send(&semav1.ExchangeResponse{Answers: []*semav1.Answer{answer}}); err != nil {
-				return err
-			}
-		}
-	}
-}
-
-func (l *olderLeader) Release(ctx context.Context, _ *semav1.ReleaseRequest) (*semav1.ReleaseResponse, error) {
-	l.account.Store(wire.DecodeAccount(strings.Join(metadata.ValueFromIncomingContext(ctx, wire.AccountKey), "")))
-	return &semav1.ReleaseResponse{Released: true}, nil
-}
-
-func TestAccountReachesAnOlderLeader(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		leader := new(olderLeader)
-		server := grpc.NewServer()
-		semav1.RegisterSemaServer(server, leader)
-		addr := runGRPC(t, server)
-		g := serveSecured(t, false, func(cfg *transport.ServerConfig) { cfg.Peers = newPeers(t) })
-		g.follow(addr)
-		resp, err := g.client(shipping).Release(testContext(t), &semav1.ReleaseRequest{Name: "shipping/1", Token: 1})
-		if got := leader.account.Load(); !resp.GetReleased() || got == nil || got.Identity != "shipping" {
-			t.Errorf("got %v, %v with account %+v; want a release by shipping", resp, err, got)
-		}
 	})
 }
 

@@ -38,11 +38,10 @@ func (f *forceNode) EndHolds(ctx context.Context, req wire.HoldsRequest) (wire.H
 	return f.CountHolds(ctx, req)
 }
 
-// An older node cannot release locks in bulk. The error names that node, whether a client or a newer
-// node calls it.
-func TestBulkReleaseFailsOnOldNodes(t *testing.T) {
+// The error for a missing method names the node that lacks it, whether a client or a follower calls that node.
+func TestMissingMethodErrorNamesTheNode(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		addr := runGRPC(t, grpc.NewServer()) // has no Force service, like an earlier version
+		addr := runGRPC(t, grpc.NewServer()) // has no Force service
 		follower := serve(t, "n2", newPeers(t))
 		follower.follow("n1", addr)
 		follows := &forceNode{errs: []error{&sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: addr}}, &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: addr}}}}

@@ -56,5 +56,5 @@ func Compare(nodes map[string]string) (a Difference) {
 }
 
 // FileRejected begins the status warning of a node whose access file is unreadable or invalid. Other releases of the
-// CLI match this text, so it must not change. Unlike a new field, a warning is also relayed by older nodes.
+// CLI match this text, so it must not change.
 const FileRejected = "access file rejected"

@@ -10,8 +10,7 @@ import (
 	"github.com/semanode/sema/internal/wire"
 )
 
-// untilHeader, with the value "queued", ends a numbered wait once it has a queue position. It is a header because older
-// nodes reject unknown fields.
+// untilHeader, with the value "queued", ends a numbered wait once it has a queue position.
 const untilHeader = "Sema-Wait-Until"
 
 // acquireRequest is the body of an acquire. Only the name is required.

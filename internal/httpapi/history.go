@@ -46,7 +46,7 @@ func queryHistorian[Request interface{ Validate() error }, Result any](a *api, r
 	op := a.newOperation(a.Backend(r))
 	historian, ok := op.backend.(wire.Historian)
 	if !ok {
-		return result, wire.TooOldForHistory("this server")
+		return result, wire.MissingMethodError("this server")
 	}
 	return invoke(r.Context(), &op, func(ctx context.Context, req Request) (Result, error) { return method(historian, ctx, req) }, req)
 }

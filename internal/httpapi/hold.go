@@ -27,7 +27,7 @@ type heldJSON struct {
 	ExpiresAt time.Time   `json:"expiresAt,omitzero"`
 	CreatedAt time.Time   `json:"createdAt,omitzero"`
 	Permits   int         `json:"permits,omitempty"` // omitted only for a shared lock
-	Weight    int         `json:"weight,omitempty"`  // at least 1, so that a client can recognize an older node
+	Weight    int         `json:"weight,omitempty"`  // at least 1, which shows a client that the lock's mode is known
 	Shared    bool        `json:"shared,omitempty"`
 	Slots     []int       `json:"slots,omitempty"`
 	Fence     string      `json:"fence"`

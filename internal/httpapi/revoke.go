@@ -29,7 +29,7 @@ func (a *api) revoke(r *http.Request, req *revokeRequest) (response, error) {
 	op := a.newOperation(a.Backend(r))
 	revoker, ok := op.backend.(wire.Revoker)
 	if !ok {
-		return response{}, wire.TooOldToRevoke("this server")
+		return response{}, wire.MissingMethodError("this server")
 	}
 	info, err := invoke(r.Context(), &op, revoker.Revoke, in)
 	return response{status: http.StatusOK, body: revokedJSON{info.Name, holderToJSON(info)}}, op.result(err)

@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema/internal/nesting"
 )
 
-// underHeader lists the locks that enclose an acquire. It is a header because older nodes reject unknown fields.
+// underHeader lists the locks that enclose an acquire.
 const underHeader = "Sema-Under"
 
 // parseUnder returns the locks in the request's underHeader, or nil. The header lists the outermost first, and

@@ -16,7 +16,7 @@ import (
 // node that does not know that message rejects the request for its missing TTL. Otherwise it would grant
 // one name, or a lock with no maximum.
 
-// errTimeoutBesideExtra rejects a request with extra terms that an older node would grant without them.
+// errTimeoutBesideExtra rejects a request with extra terms that a node would grant if it skipped them.
 var errTimeoutBesideExtra = &sema.InvalidError{Field: "terms.extra", Value: "set together with terms.timeout",
 	Limit: "the timeout only inside terms.extra"}
 

@@ -11,8 +11,7 @@ import (
 )
 
 // Clients reject messages larger than MaxMessageBytes, so the functions in this file shorten the
-// responses that can exceed it. They work on protobuf messages, which gives exact sizes and also
-// covers responses forwarded from a leader of an older version.
+// responses that can exceed it. They work on protobuf messages, which gives exact sizes.
 //
 // Every page makes progress. An Info takes at most about 55 kB, most of it for 10,000 slots,
 // MaxPageSize tickets take about 300 kB, 100 reservations about 80 kB, and deadlocks at most 256 kB. A semaphore's

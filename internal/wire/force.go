@@ -3,9 +3,6 @@ package wire
 import (
 	"context"
 	"errors"
-	"fmt"
-
-	"github.com/semanode/sema"
 )
 
 // Forcer is a [Backend] that can count and release locks in bulk. On a node that is not the leader,
@@ -41,10 +38,4 @@ type HoldsPage struct {
 	UpTo  uint64 // the requested UpTo or, if that was 0, the last token granted before the call
 	// Unsure is true if Holds is only a lower bound, because the leader changed during the call.
 	Unsure bool
-}
-
-// TooOldToForce returns the error for a node whose version does not have the Force service. It
-// matches [sema.ErrUpgrading].
-func TooOldToForce(who string) error {
-	return fmt.Errorf("%w: %s runs a version that can only release locks one at a time", sema.ErrUpgrading, who)
 }

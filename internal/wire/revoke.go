@@ -3,7 +3,6 @@ package wire
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/semanode/sema"
@@ -38,10 +37,4 @@ func (r RevokeRequest) Validate() error {
 // RevokeToWire converts a request to its protobuf message.
 func RevokeToWire(r RevokeRequest) *semav1.RevokeRequest {
 	return &semav1.RevokeRequest{Name: r.Name, Token: r.Token, Grace: optionalDuration(r.Grace)}
-}
-
-// TooOldToRevoke returns the error for a node whose version does not have the Revoker service. It
-// matches [sema.ErrUpgrading].
-func TooOldToRevoke(who string) error {
-	return fmt.Errorf("%w: %s runs a version that cannot revoke locks", sema.ErrUpgrading, who)
 }

@@ -2,14 +2,12 @@ package wire
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/protoenc"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -27,11 +25,6 @@ func (c *Call) SwapRequest() SwapRequest {
 		r.Steps = *c.Steps
 	}
 	return r
-}
-
-// TooOldToSwap returns the error for a node whose version does not have Swap. It matches [sema.ErrUpgrading].
-func TooOldToSwap(who string) error {
-	return fmt.Errorf("%w: %s runs a version that does not support the Redis gateway", sema.ErrUpgrading, who)
 }
 
 // UnarySwap is like [Call.Unary] for a Swap, which belongs to another gRPC service.

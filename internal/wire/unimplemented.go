@@ -2,13 +2,16 @@ package wire
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/semanode/sema"
 )
 
-// HTTP2Required begins the message with which a node of any version rejects gRPC over HTTP/1.1.
+// HTTP2Required begins the message with which a node rejects gRPC over HTTP/1.1.
 // Clients compare it, so it must not change.
 const HTTP2Required = "gRPC requires HTTP/2"
 
@@ -26,4 +29,9 @@ func NodeLacksMethod(err error) bool {
 	overHTTP1 := strings.Contains(message, HTTP2Required)
 	noRoute := strings.Contains(message, httpNotFound) || message == "" // a proxy may convert its 404 to a bare gRPC code
 	return !overHTTP1 && !noRoute
+}
+
+// MissingMethodError returns the error for a call that a node does not have. It matches [sema.ErrUpgrading].
+func MissingMethodError(node string) error {
+	return fmt.Errorf("%w: %s runs a version that does not have this call", sema.ErrUpgrading, node)
 }

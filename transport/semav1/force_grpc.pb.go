@@ -32,9 +32,6 @@ const (
 // Force counts and releases the locks under a prefix, one page at a time. To continue, set after to
 // the response's next and repeat until more is false. A page takes at most half a second. A
 // follower forwards the call to the leader.
-//
-// A node of an older version returns UNIMPLEMENTED. A newer follower of such a leader returns
-// UPGRADING.
 type ForceClient interface {
 	// CountHolds counts locks. It changes nothing.
 	CountHolds(ctx context.Context, in *CountHoldsRequest, opts ...grpc.CallOption) (*CountHoldsResponse, error)
@@ -78,9 +75,6 @@ func (c *forceClient) EndHolds(ctx context.Context, in *EndHoldsRequest, opts ..
 // Force counts and releases the locks under a prefix, one page at a time. To continue, set after to
 // the response's next and repeat until more is false. A page takes at most half a second. A
 // follower forwards the call to the leader.
-//
-// A node of an older version returns UNIMPLEMENTED. A newer follower of such a leader returns
-// UPGRADING.
 type ForceServer interface {
 	// CountHolds counts locks. It changes nothing.
 	CountHolds(context.Context, *CountHoldsRequest) (*CountHoldsResponse, error)

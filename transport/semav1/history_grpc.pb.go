@@ -33,8 +33,6 @@ const (
 // Historian answers questions about past and present locks. Every node records the locks that end as it
 // applies the log. A follower forwards a call to the leader unless stale is set. Responses include only the
 // names that the caller may read.
-//
-// A node of an older version returns UNIMPLEMENTED.
 type HistorianClient interface {
 	// History returns one page of the matching locks, newest first.
 	History(ctx context.Context, in *HistoryRequest, opts ...grpc.CallOption) (*HistoryResponse, error)
@@ -89,8 +87,6 @@ func (c *historianClient) Deadlocks(ctx context.Context, in *DeadlocksRequest, o
 // Historian answers questions about past and present locks. Every node records the locks that end as it
 // applies the log. A follower forwards a call to the leader unless stale is set. Responses include only the
 // names that the caller may read.
-//
-// A node of an older version returns UNIMPLEMENTED.
 type HistorianServer interface {
 	// History returns one page of the matching locks, newest first.
 	History(context.Context, *HistoryRequest) (*HistoryResponse, error)

@@ -31,8 +31,7 @@ const (
 // Revoker takes locks away from their holders without letting two clients hold one. A follower forwards
 // the call to the leader.
 //
-// A node of an older version returns UNIMPLEMENTED. A newer node returns UPGRADING until all nodes
-// support revocation.
+// A node returns UPGRADING while the cluster's feature level is too low for revocation.
 type RevokerClient interface {
 	// Revoke asks a holder to stop, and rejects its renewals after the grace period. It never shortens a
 	// lease: the lock lasts until its holder releases it or the TTL of its last renewal has passed. It
@@ -67,8 +66,7 @@ func (c *revokerClient) Revoke(ctx context.Context, in *RevokeRequest, opts ...g
 // Revoker takes locks away from their holders without letting two clients hold one. A follower forwards
 // the call to the leader.
 //
-// A node of an older version returns UNIMPLEMENTED. A newer node returns UPGRADING until all nodes
-// support revocation.
+// A node returns UPGRADING while the cluster's feature level is too low for revocation.
 type RevokerServer interface {
 	// Revoke asks a holder to stop, and rejects its renewals after the grace period. It never shortens a
 	// lease: the lock lasts until its holder releases it or the TTL of its last renewal has passed. It

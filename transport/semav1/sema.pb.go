@@ -333,7 +333,7 @@ type Info struct {
 	// May be absent for an exclusive lock, which then has slot 0, and its token as the fence.
 	Sharing *Sharing `protobuf:"bytes,10,opt,name=sharing,proto3" json:"sharing,omitempty"`
 	// The deadline has passed in cluster time, but the lock has not been reclaimed yet. Stale reads
-	// and watches judge by the last entry that the node has applied. Older nodes never set it.
+	// and watches judge by the last entry that the node has applied.
 	Expired bool `protobuf:"varint,11,opt,name=expired,proto3" json:"expired,omitempty"`
 	// Set if the lock has a maximum hold time or was revoked.
 	Cutoff *Cutoff `protobuf:"bytes,12,opt,name=cutoff,proto3" json:"cutoff,omitempty"`
@@ -634,8 +634,8 @@ func (x *Terms) GetExtra() *ExtraTerms {
 // error; see Terms.
 type ExtraTerms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The TTL. A request with extra terms sets it here and leaves both other timeout fields unset. An
-	// older node therefore rejects the request instead of granting one name, or a lock with no maximum.
+	// The TTL. A request with extra terms sets it here and leaves both other timeout fields unset. A
+	// node that skips them therefore rejects the request instead of granting one name, or a lock with no maximum.
 	Timeout *durationpb.Duration `protobuf:"bytes,1,opt,name=timeout,proto3" json:"timeout,omitempty"`
 	// The maximum hold time, counted from the grant. Later renewals are rejected. At most 7 days.
 	AtMost *durationpb.Duration `protobuf:"bytes,2,opt,name=at_most,json=atMost,proto3" json:"at_most,omitempty"`
@@ -853,8 +853,7 @@ type Sharing struct {
 	// The value that a resource checks before a read or write, such as "42,31,17". See docs/guides/fencing-shared.md.
 	// If it is empty, the fence is the token.
 	Fence string `protobuf:"bytes,5,opt,name=fence,proto3" json:"fence,omitempty"`
-	// The permits that all holders take together, including finished and expired ones. 0 if the
-	// node's version does not report it.
+	// The permits that all holders take together, including finished and expired ones.
 	PermitsInUse uint32 `protobuf:"varint,6,opt,name=permits_in_use,json=permitsInUse,proto3" json:"permits_in_use,omitempty"`
 	// The smallest permit limit of all holders. 0 if they are all shared.
 	PermitLimit uint32 `protobuf:"varint,7,opt,name=permit_limit,json=permitLimit,proto3" json:"permit_limit,omitempty"`
@@ -1270,7 +1269,7 @@ type WaitRequest struct {
 	// Absent for an exclusive lock.
 	Terms *Terms `protobuf:"bytes,6,opt,name=terms,proto3" json:"terms,omitempty"`
 	// The locks under which this request runs: their holder will not release them before it completes. Innermost
-	// first; nodes ignore any beyond 32. The leader uses them only to report deadlocks, and older nodes ignore them.
+	// first; nodes ignore any beyond 32. The leader uses them only to report deadlocks.
 	Under         []*EnclosingLock `protobuf:"bytes,7,rep,name=under,proto3" json:"under,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1874,8 +1873,8 @@ type TouchOutcome struct {
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	// The reason for the lock's cutoff, if it has one. With NOT_HELD, the cutoff has passed.
 	Cutoff CutoffReason `protobuf:"varint,3,opt,name=cutoff,proto3,enum=sema.v1.CutoffReason" json:"cutoff,omitempty"`
-	// When the renewed lock was granted: see TouchResponse. It is absent if the request passed through
-	// an older node, or has more than 32,000 locks, because the response would then be too large.
+	// When the renewed lock was granted: see TouchResponse. It is absent if the request
+	// has more than 32,000 locks, because the response would then be too large.
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2528,8 +2527,7 @@ type GetResponse struct {
 	// In the order in which they were granted.
 	Holders []*Info `protobuf:"bytes,3,rep,name=holders,proto3" json:"holders,omitempty"`
 	// The time until every holder has expired, unless one renews its lock. If it is 0 and there are no
-	// waiters, an acquire would reclaim the semaphore. Absent if the request's holders is 0, or if the
-	// node's version does not report it.
+	// waiters, an acquire would reclaim the semaphore. Absent if the request's holders is 0.
 	ExpiresIn *durationpb.Duration `protobuf:"bytes,4,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"`
 	// The holders were cut short to fit in a message. Continue with holders_after.
 	Truncated bool `protobuf:"varint,5,opt,name=truncated,proto3" json:"truncated,omitempty"`
@@ -3092,14 +3090,14 @@ type Node struct {
 	Error        string `protobuf:"bytes,9,opt,name=error,proto3" json:"error,omitempty"`
 	// True if the node counts toward the quorum. A non-voter has not caught up yet.
 	Voter bool `protobuf:"varint,10,opt,name=voter,proto3" json:"voter,omitempty"`
-	// Absent if the node's version does not report it.
+	// Absent if the node is unreachable.
 	Room *Room `protobuf:"bytes,11,opt,name=room,proto3" json:"room,omitempty"`
 	// The access control on the node's client port. "open" means that any client has full access,
 	// "certificate" that any client with a certificate does, and "none" that the node has no client
 	// port. With an access file, it is the first 8 bytes of the active file's SHA-256, in
-	// hexadecimal. Empty if unknown, for example because the node's version does not report it.
+	// hexadecimal. Empty if unknown.
 	Access string `protobuf:"bytes,12,opt,name=access,proto3" json:"access,omitempty"`
-	// The version of the node's program. Empty if the node does not report it.
+	// The version of the node's program. Empty if the node is unreachable.
 	Version string `protobuf:"bytes,13,opt,name=version,proto3" json:"version,omitempty"`
 	// The feature level of the log that the node has applied. 0 if unknown, as without a leader.
 	Level uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`
@@ -3108,7 +3106,7 @@ type Node struct {
 	// Problems that the node has detected and an operator should fix. Each is one line for people to read.
 	Warnings []string `protobuf:"bytes,16,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// The member's name in the Raft configuration, which differs between two disks that had the same ID.
-	// Empty if the node is not a member, or if an earlier version reports it.
+	// Empty if the node is not a member.
 	Member string `protobuf:"bytes,17,opt,name=member,proto3" json:"member,omitempty"`
 	// True if the node can take over from a busy leader: its process has a free CPU, and its disk is not slow.
 	// False if the load is unknown. Only embedded nodes measure it.
@@ -3862,8 +3860,8 @@ type Call struct {
 	// How long the caller will wait, counted from now. 0 means as long as the stream is open.
 	TimeoutMicros uint64 `protobuf:"varint,2,opt,name=timeout_micros,json=timeoutMicros,proto3" json:"timeout_micros,omitempty"`
 	// A call without a request serves as a probe, because the node rejects it at once, normally as
-	// UNIMPLEMENTED. It counts toward the caller's request rate only on older nodes, which omit the key
-	// "sema-free-probes" from the stream's response header. The response shows that the node reads
+	// UNIMPLEMENTED. It does not count toward the caller's request rate. The key "sema-free-probes" in the
+	// stream's response header announces that to the Go client of abcf784b. The response shows that the node reads
 	// the stream, but not that it has a leader. HTTP/2 pings are allowed only every 5 s.
 	//
 	// Types that are valid to be assigned to Request:
@@ -4107,7 +4105,7 @@ func (*Cancel) Descriptor() ([]byte, []int) {
 }
 
 // ChargedCall is a call that a follower forwards for an authenticated client. It wraps the request,
-// so that an older leader rejects it as UNIMPLEMENTED instead of ignoring the account.
+// so that a leader cannot ignore the account. This is also the format of abcf784b.
 type ChargedCall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The client's identity and limits, as in the "sema-account-bin" metadata. Only the Raft port

@@ -754,8 +754,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Swapper is the conditional command that the Redis gateway uses. It needs feature level 6. A node of an older
-// version returns UNIMPLEMENTED, and a newer node in a cluster with older members returns UPGRADING.
+// Swapper is the conditional command that the Redis gateway uses. It needs feature level 6, below which
+// a node returns UPGRADING.
 type SwapperClient interface {
 	// Swap atomically checks the state of some names and, if all are as expected, changes them. It first
 	// reclaims the expired locks on these names. A failed check is not an error.
@@ -784,8 +784,8 @@ func (c *swapperClient) Swap(ctx context.Context, in *SwapRequest, opts ...grpc.
 // All implementations must embed UnimplementedSwapperServer
 // for forward compatibility.
 //
-// Swapper is the conditional command that the Redis gateway uses. It needs feature level 6. A node of an older
-// version returns UNIMPLEMENTED, and a newer node in a cluster with older members returns UPGRADING.
+// Swapper is the conditional command that the Redis gateway uses. It needs feature level 6, below which
+// a node returns UPGRADING.
 type SwapperServer interface {
 	// Swap atomically checks the state of some names and, if all are as expected, changes them. It first
 	// reclaims the expired locks on these names. A failed check is not an error.

@@ -30,8 +30,6 @@ const (
 //
 // Watcher streams changes. Any node serves a watch from its local state, which may be slightly
 // behind the leader.
-//
-// A node of an older version returns UNIMPLEMENTED.
 type WatcherClient interface {
 	// Watch first sends the current holders and waiters, ending with synced, and then each semaphore
 	// that changes. Changes in quick succession are coalesced, so a lock that is acquired and
@@ -72,8 +70,6 @@ type Watcher_WatchClient = grpc.ServerStreamingClient[WatchResponse]
 //
 // Watcher streams changes. Any node serves a watch from its local state, which may be slightly
 // behind the leader.
-//
-// A node of an older version returns UNIMPLEMENTED.
 type WatcherServer interface {
 	// Watch first sends the current holders and waiters, ending with synced, and then each semaphore
 	// that changes. Changes in quick succession are coalesced, so a lock that is acquired and

@@ -89,8 +89,8 @@ func (g *group) canceled() bool {
 	return g.gotInterrupt || g.gotTerminate || g.endedByRequest || failedAfterSignal
 }
 
-// mayBeStoppedByOuterLock reports whether the command may have exited because an enclosing lock command stopped it. Older
-// releases send SIGTERM directly to the command, so this process sees only a failure.
+// mayBeStoppedByOuterLock reports whether the command may have exited because an enclosing lock command stopped it. That
+// one may be of another release and send SIGTERM directly to the command, so that this process sees only a failure.
 func (g *group) mayBeStoppedByOuterLock() bool {
 	return os.Getenv(HoldsEnv) != "" && g.outcome.Code != 0
 }
