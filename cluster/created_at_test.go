@@ -178,9 +178,25 @@ func TestLocksKeepCreationTimeThroughFailoverRestartAndRestore(t *testing.T) {
 	})
 }
 
-func TestRecreatedClusterDoesNotShareLockWithOldHolder(t *testing.T) {
+func TestRecreatedClusterGrantsHigherTokens(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
+		old := acquire(t, h.leader(), "job", "old holder", time.Minute)
+		h.closeAll()
+		h.wipe("n1")
+		if got := acquire(t, h.startAll().leader(), "job", "new holder", time.Minute); got.Token <= old.Token {
+			t.Errorf("got the token %d, want more than %d", got.Token, old.Token)
+		}
+		if _, err := h.client().ReleaseToken(t.Context(), "job", old.Token); !errors.Is(err, sema.ErrNotHeld) {
+			t.Errorf("release with the old token: got %v, want ErrNotHeld", err)
+		}
+	})
+}
+
+// Tokens repeat if the clock is wrong, or with an older release.
+func TestRecreatedClusterDoesNotShareLockWithOldHolder(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 1, withSmallTokens)
 		old, err := h.client().Lock(t.Context(), "job", client.LockOptions{TTL: 15 * time.Second})
 		if err != nil {
 			t.Fatal(err)

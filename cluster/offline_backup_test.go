@@ -64,6 +64,7 @@ func TestSaveDirectoryBacksUpStoppedNode(t *testing.T) {
 			if s.Header.Source != backup.Directory || s.Header.NodeID != leader.ID() || len(s.Header.Members) != 3 || s.Header.Facts.Index == 0 || s.Header.Facts.Term == 0 {
 				t.Errorf("wrong header: %+v", s.Header)
 			}
+			restoredAt := microsNow()
 			fresh, _ := h.restoreAll(file.Bytes(), nil)
 			for id := range fresh.cfgs {
 				fresh.start(id)
@@ -81,8 +82,8 @@ func TestSaveDirectoryBacksUpStoppedNode(t *testing.T) {
 					t.Errorf("%s: got token %d, want %d", info.Name, info.Token, held[info.Name])
 				}
 			}
-			if next := acquire(t, leader, "next", "bob", time.Hour); next.Token <= highest+1<<40 {
-				t.Errorf("got token %d, want a later generation than %d", next.Token, highest)
+			if next := acquire(t, leader, "next", "bob", time.Hour); next.Token <= max(highest, restoredAt) {
+				t.Errorf("got token %d, want more than %d and the clock, %d", next.Token, highest, restoredAt)
 			}
 		})
 	}

@@ -31,14 +31,13 @@ type RestoreConfig struct {
 	ClusterName *string
 	// LogStore is the same as [Config.LogStore].
 	LogStore LogStore
-	// Generation keeps the new cluster's fencing tokens above all that the old cluster granted
-	// after the backup. Zero selects the lowest such value, [fsm.NextGeneration], which is correct
-	// for the first restore and for a backup of the most recently restored cluster. For any other
-	// backup, older or newer, set a value higher than that of every earlier restore. Otherwise
-	// tokens repeat, and Restore cannot detect this from the backup.
+	// Generation is needed only if the tokens of an earlier cluster are ahead of the clock. Otherwise leave
+	// it zero: the new cluster's fencing tokens then continue from the clock of its first leader, which is
+	// correct for any backup and any number of restores.
 	//
-	// If the backup has clock tokens that are not ahead of its clock, zero continues from the clock of
-	// the first leader instead, which is also correct for repeated restores.
+	// If the backup's own tokens are ahead of the clock, zero selects [fsm.NextGeneration]. That is
+	// correct for a backup of the most recently restored cluster. For any other backup, set a value higher
+	// than that of every earlier restore. Otherwise tokens repeat, and Restore cannot detect this.
 	Generation uint64
 	// DropHolds omits all locks and their queues.
 	DropHolds bool
@@ -78,7 +77,7 @@ func (c RestoreConfig) Validate() error {
 type Restored struct {
 	Backup     backup.Summary
 	Founding   Founding
-	Generation uint64 // 0 if the tokens continue from the clock
+	Generation uint64 // the tokens start here or at the clock, whichever is higher; can be 0
 	LastToken  uint64 // all tokens of the new cluster are higher
 	Holds      int    // locks that the new cluster starts with
 	Dropped    int    // locks in the backup that were omitted

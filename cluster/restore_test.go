@@ -88,8 +88,8 @@ func TestRestoreKeepsLocksAndRaisesTokens(t *testing.T) {
 				}
 			}
 			next := acquire(t, leader, "after", "dave", time.Hour)
-			if next.Status != sema.Acquired || next.Token <= after.Token || next.Token != restored.LastToken+1 {
-				t.Errorf("got first token %d, want the successor of %d and more than %d", next.Token, restored.LastToken, after.Token)
+			if next.Status != sema.Acquired || next.Token <= after.Token || next.Token <= restored.LastToken {
+				t.Errorf("got first token %d, want more than %d and %d", next.Token, restored.LastToken, after.Token)
 			}
 			lc := localClient(t, leader)
 			if _, err := lc.TouchToken(t.Context(), "held", held.Token); err != nil {
@@ -161,8 +161,8 @@ func TestRestoreDropsPrefixes(t *testing.T) {
 				t.Errorf("%s: want held=%v, got error %v", name, held, err)
 			}
 		}
-		if next := acquire(t, leader, "jobs/1", "carol", time.Hour); next.Status != sema.Acquired || next.Token <= last || next.Token != restored.LastToken+1 {
-			t.Errorf("acquire of a dropped lock: got %+v, want the generation's first token", next)
+		if next := acquire(t, leader, "jobs/1", "carol", time.Hour); next.Status != sema.Acquired || next.Token <= last {
+			t.Errorf("acquire of a dropped lock: got %+v, want a token above %d", next, last)
 		}
 	})
 }
@@ -190,7 +190,7 @@ func TestRestoreCreatesNewCluster(t *testing.T) {
 				rc.DropPrefixes = []string{name}
 			}
 			if name == "another generation" {
-				rc.Generation = 2
+				rc.Generation = 200
 			}
 			if name == "another name" {
 				rc.ClusterName = &name
@@ -375,25 +375,25 @@ func TestRestoreChecksBackupHeader(t *testing.T) {
 	}
 }
 
-// Generation 0 selects the generation after the backup's. A generation that is not higher than the
-// backup's is rejected.
+// If the backup's tokens are ahead of the clock, generation 0 selects the next one. A generation that is not
+// higher than the backup's is rejected.
 func TestRestoreRequiresHigherGeneration(t *testing.T) {
 	t.Parallel()
 	h := startRealHarness(t, 1, nil)
 	acquire(t, h.leader(), "job", "alice", time.Hour)
 	file := alteredBackup(t, takeBackup(t, localClient(t, h.leader())), func(m *fsm.Machine) {
-		if err := m.Succeed(fsm.Succession{Generation: 3}); err != nil {
+		if err := m.Succeed(fsm.Succession{Generation: 300}); err != nil {
 			t.Fatal(err)
 		}
 	}, func(*fsm.Facts) {})
-	for _, tc := range []struct{ requested, want uint64 }{{0, 4}, {1, 0}, {3, 0}, {4, 4}, {9, 9}} {
+	for _, tc := range []struct{ requested, want uint64 }{{0, 301}, {1, 0}, {300, 0}, {301, 301}, {309, 309}} {
 		cfg := cluster.RestoreConfig{ID: "n1", LogStore: cheapStore, DataDir: filepath.Join(t.TempDir(), "n1"), Peers: h.cfgs["n1"].Peers, Generation: tc.requested}
 		r, err := cluster.Restore(t.Context(), cfg, bytes.NewReader(file))
 		switch {
-		case tc.want == 0 && (err == nil || !strings.Contains(err.Error(), "want 4 to")):
-			t.Errorf("generation %d after 3: got %+v, %v, want an error", tc.requested, r, err)
+		case tc.want == 0 && (err == nil || !strings.Contains(err.Error(), "want 301 to")):
+			t.Errorf("generation %d after 300: got %+v, %v, want an error", tc.requested, r, err)
 		case tc.want != 0 && (err != nil || r.Generation != tc.want || r.LastToken != tc.want<<fsm.TokenShift):
-			t.Errorf("generation %d after 3: got %+v, %v, want %d", tc.requested, r, err, tc.want)
+			t.Errorf("generation %d after 300: got %+v, %v, want %d", tc.requested, r, err, tc.want)
 		}
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/conformance/internal/driver"
-	"github.com/semanode/sema/conformance/internal/nodes"
 	"github.com/semanode/sema/conformance/protocol"
 )
 
@@ -16,7 +15,7 @@ func testHandover(t *testing.T, semanode string, drivers []driver.Config) {
 	s := newScene(t, semanode, driver.Config{})
 	var parties []*client
 	err := s.try(func() {
-		s.startCluster(scenario{cluster: nodes.Config{ClockTokens: true}})
+		s.startCluster(scenario{})
 		for _, config := range drivers {
 			if d := s.startIfSupported(config, protocol.FeatureHandover); d != nil {
 				c := s.newClientIn(d)

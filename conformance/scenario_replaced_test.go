@@ -26,8 +26,12 @@ const strayReleaseDelay = time.Second
 // not release that client's lock.
 func recreatedCluster(s *scene) {
 	const rival = "rival"
-	next := s.startSuccessor("")
+	// Two clusters grant the same tokens if both start at one generation that is ahead of the clock.
+	const generation = 200
+	empty := s.saveBackup()
+	next := s.startSuccessor(empty, generation)
 	address := s.newMovableAddress()
+	address.moveTo(s.startSuccessor(empty, generation))
 	holder := address.newClient().acquire(job, options{ttl: failoverTTL}).awaitAcquired()
 	s.repeatToken(next.Observer(), holder.token(), rival)
 	address.moveTo(next)
@@ -48,20 +52,26 @@ func recreatedCluster(s *scene) {
 func restoredCluster(s *scene) {
 	address := s.newMovableAddress()
 	holder := address.newClient().acquire(job, options{ttl: failoverTTL}).awaitAcquired()
-	backup := filepath.Join(s.dir, "backup")
-	s.must(s.cluster.Observer().Save(s.ctx, backup))
-	address.moveTo(s.startSuccessor(backup))
+	address.moveTo(s.startSuccessor(s.saveBackup(), 0))
 
 	holder.awaitRenewed()
 	s.sleep(stopDelay) // the release would cancel a renewal whose response is still in transit
 	holder.release()
 }
 
-// startSuccessor starts another cluster of one node, which is empty unless there is a backup.
-func (s *scene) startSuccessor(backup string) *nodes.Cluster {
-	dir := filepath.Join(s.dir, "successor")
+// saveBackup backs up the scene's cluster, and returns the path of the file.
+func (s *scene) saveBackup() string {
+	backup := filepath.Join(s.dir, "backup")
+	s.must(s.cluster.Observer().Save(s.ctx, backup))
+	return backup
+}
+
+// startSuccessor restores a backup to another cluster of one node. With generation 0, its tokens continue from the clock.
+func (s *scene) startSuccessor(backup string, generation int) *nodes.Cluster {
+	dir := filepath.Join(s.dir, s.uniqueID("successor"))
 	s.must(os.Mkdir(dir, 0o700))
-	return s.startClusterWith(nodes.Config{Semanode: s.semanode, Dir: dir, Size: 1, RejectHTTP2: s.config.RejectHTTP2, Backup: backup})
+	return s.startClusterWith(nodes.Config{Semanode: s.semanode, Dir: dir, Size: 1, RejectHTTP2: s.config.RejectHTTP2,
+		Backup: backup, Generation: generation})
 }
 
 // repeatToken acquires the job at a node of a new cluster until it has the given token. The history checks do not see

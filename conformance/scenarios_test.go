@@ -83,7 +83,7 @@ var scenarios = []scenario{
 	{name: "RecreatedCluster", run: recreatedCluster},
 	{name: "LeaderAddressOfAnotherCluster", run: leaderAddressOfAnotherCluster},
 	{name: "RestoredCluster", run: restoredCluster},
-	{name: "ClockTokens", run: clockTokens, cluster: nodes.Config{ClockTokens: true}},
+	{name: "ClockTokens", run: clockTokens},
 	{name: "DeadPooledConnections", run: deadPooledConnections},
 	{name: "NoListener", run: noListener},
 	{name: "MissingTLSSettings", run: missingTLSSettings},

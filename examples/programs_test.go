@@ -40,7 +40,7 @@ func TestLockProgramAcquiresLock(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer node.Close()
-	runProgram(t, "lock", t.TempDir(), "", node.GRPCAddr(), "writing under token 1\n")
+	runProgram(t, "lock", t.TempDir(), "", node.GRPCAddr(), "writing under token ")
 }
 
 func TestTLSProgramAcquiresAndReleasesLock(t *testing.T) {

@@ -69,8 +69,8 @@ func (f *Fake) NewClient() *client.Client {
 	return c
 }
 
-// EnableClockTokens makes further tokens count from the Unix time in microseconds, as semanode's
-// --clock-tokens does. Call it before the first lock if a fenced database outlives the Fake. The time
+// EnableClockTokens makes further tokens count from the Unix time in microseconds, as those of
+// a real cluster do. Call it before the first lock if a fenced database outlives the Fake. The time
 // includes earlier calls of [Fake.Advance], and starts at the same value in every synctest bubble.
 func (f *Fake) EnableClockTokens() { f.node.EnableClockTokens() }
 

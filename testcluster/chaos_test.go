@@ -136,7 +136,7 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 		return chaosRun{name, chaos{Duration: length, Gap: gap, Options: o, Workload: w, MinOps: int(length / time.Minute),
 			Faults: append(testcluster.Faults(), mistakes...)}}
 	}
-	clockTokens := options{Tune: func(cfg *cluster.Config) { cfg.ClockTokens = true }}
+	smallTokens := options{Tune: func(cfg *cluster.Config) { cfg.Host.SmallTokens = true }} // as in an upgraded cluster
 	brief := func(name string, length, gap time.Duration, faults []testcluster.Fault) chaosRun {
 		return chaosRun{name, testcluster.WithBriefHolders(chaos{Duration: length, Gap: gap, Faults: faults,
 			Options: options{Tune: testcluster.UnevenLogs}, Workload: workload{Clients: 3}})}
@@ -155,13 +155,13 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 			sharedStorage("shared storage, five nodes", options{Nodes: 5, ElectionTimeout: 2 * time.Second}, multi(workload{Think: time.Second})),
 		},
 		"clock-tokens": {
-			{"clock tokens", chaos{Duration: 10 * time.Minute, Gap: 8 * time.Second, Options: clockTokens,
+			{"clock tokens", chaos{Duration: 10 * time.Minute, Gap: 8 * time.Second,
 				Workload: overHTTP(workload{Think: time.Second}),
 				Faults:   []testcluster.Fault{fault(t, "wall-jump"), fault(t, "clock-slewed"), fault(t, "kill"), fault(t, "isolate"), fault(t, "revert")}}},
-			mixed("clock tokens, mixed", 5*time.Minute, 10*time.Second, clockTokens, workload{Think: time.Second}),
+			mixed("small tokens, mixed", 5*time.Minute, 10*time.Second, smallTokens, workload{Think: time.Second}),
 		},
 		"operator": {
-			operator("operator, fast", 15*time.Minute, 20*time.Second, clockTokens, workload{}),
+			operator("operator, fast", 15*time.Minute, 20*time.Second, options{}, workload{}),
 			operator("operator, five nodes", 45*time.Minute, 40*time.Second, options{Nodes: 5, ElectionTimeout: 5 * time.Second}, slow),
 			operator("operator, long", 9*time.Hour, 90*time.Second, options{ElectionTimeout: 10 * time.Second}, slow),
 		},
@@ -206,7 +206,7 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 			idle,
 		},
 		"quick": { // the default without SEMA_LONG
-			{"quick", chaos{Duration: time.Minute, Gap: 4 * time.Second, MinOps: 3, Options: clockTokens,
+			{"quick", chaos{Duration: time.Minute, Gap: 4 * time.Second, MinOps: 3,
 				Workload: workload{Clients: 2, HTTPWorkers: 1, Think: time.Second, Semaphores: 3, Locks: 50}}},
 			{"quick, multi-lock", chaos{Duration: time.Minute, Gap: 10 * time.Second, MinOps: 3,
 				Options: options{ElectionTimeout: 2 * time.Second}, Workload: multi(workload{Clients: 2, Think: time.Second})}},

@@ -14,7 +14,7 @@ func TestDemoPassesItsChecks(t *testing.T) {
 	temp := dataDir(t)
 	p := startEnv(t, []string{"TMPDIR=" + temp}, "demo", "--workers", "2", "--duration", "8s")
 	text := p.result().mustSucceed(t)
-	expectContains(t, text, "3 nodes started", "killing the leader", "  ok    ", "sections ran", "mutual exclusion", "no lost updates", "fencing tokens increased from 1 to ", "the longest pause was ")
+	expectContains(t, text, "3 nodes started", "killing the leader", "  ok    ", "sections ran", "mutual exclusion", "no lost updates", "fencing tokens increased: 0 out of order", "the longest pause was ")
 	if strings.Contains(text, "FAIL") || strings.Count(text, "\n  ok    ") != 4 {
 		t.Errorf("unexpected output:\n%s", text)
 	}

@@ -72,7 +72,8 @@ func TestDocumentedCommandLines(t *testing.T) {
 			}
 			call := substitution.ReplaceAllString(found[1], "1")
 			call = call[:endOfCall.FindStringIndex(call)[0]]
-			args := strings.Fields(strings.NewReplacer("…", "", "--token TOKEN", "--token 1", `"$token"`, "1", "''", "").Replace(call))
+			args := strings.Fields(strings.NewReplacer("…", "", "--token TOKEN", "--token 1", `"$token"`, "1", `"$alice"`, "1", `"$bob"`, "1",
+				"''", "").Replace(call))
 			if len(args) == 0 || args[0] == "COMMAND" {
 				continue
 			}
@@ -269,7 +270,7 @@ func runDocumentedTLSCluster(t *testing.T, serveFlags string) {
 	for _, node := range nodes {
 		node.waitForStdout("is ready")
 	}
-	printed := doc.run(doc.block("cli.md", "export SEMANODE_ENDPOINTS"), "--token 42") // the example's token is not valid here
+	printed := doc.run(doc.block("cli.md", "export SEMANODE_ENDPOINTS"), "--token 1799156798482913") // the example's token is not valid here
 	expectContains(t, printed, "leader", "follower", "backed up under token", "exported in slot 0", "status:   ACQUIRED", "nightly-backup  ")
 	doc.run("semanode snapshot save sema.backup --tls-ca ca.pem --tls-cert operator.pem --tls-key operator-key.pem --endpoints " + doc.localize("10.0.0.1:7362"))
 }

@@ -42,8 +42,8 @@ func TestCommandsShowPermitsAndSlots(t *testing.T) {
 	if holders := page["holders"].([]any); page["owner"] != "ann" || len(holders) != 1 || holders[0].(map[string]any)["owner"] != "bob" {
 		t.Errorf("the second page has %v", page)
 	}
-	expectContains(t, sh.run("get", "gpu").mustSucceed(t), "holding:         2\n  "+first, "bob, 2 of 4 permits, slots 1,2, until 20")
-	expectContains(t, sh.run("get", "gpu", "--holders", "1").mustSucceed(t), "\n  more:          --holders-after "+first+"\n")
+	expectContains(t, sh.run("get", "gpu").mustSucceed(t), "holding:            2\n  "+first, "bob, 2 of 4 permits, slots 1,2, until 20")
+	expectContains(t, sh.run("get", "gpu", "--holders", "1").mustSucceed(t), "\n  more:             --holders-after "+first+"\n")
 	expectContains(t, sh.run("list", "gpu").mustSucceed(t), "TERMS", "\n  and  bob", "2 of 4 permits  1,2 ")
 
 	file := filepath.Join(t.TempDir(), "backup")
@@ -69,7 +69,7 @@ func TestLockExportsSlotsAndFence(t *testing.T) {
 	l.lock("env", nil, printSlots).want(exitOK, "0 0 alone\n")
 	l.lock("env", []string{"--permits", "4", "--weight", "2"}, printSlots).want(exitOK, "0 0,1 alone\n")
 	l.lock("env", []string{"--permits", "4"}, self+`"$S" lock env --permits 4 -- sh -c '`+printSlots+`' </dev/stdin`).want(exitOK, "1 1 \n")
-	l.lock("env", []string{"--permits", "4"}, self+`"$S" lock env --permits 4 -- sh -c '"$S" get env | grep -c "token:  $SEMA_TOKEN"' </dev/stdin`).want(exitOK, "1\n")
+	l.lock("env", []string{"--permits", "4"}, self+`"$S" lock env --permits 4 -- sh -c '"$S" get env | grep -c "token: *$SEMA_TOKEN"' </dev/stdin`).want(exitOK, "1\n")
 	l.lock("env", nil, self+`"$S" lock env/read --shared -- sh -c '`+printSlots+`' </dev/stdin`).want(exitOK, "none none alone\n")
 }
 

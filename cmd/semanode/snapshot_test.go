@@ -26,7 +26,7 @@ func (c *nodes) restore(file string, more ...string) *nodes {
 	c.t.Helper()
 	for i := range c.processes {
 		args := append([]string{"snapshot", "restore", file, "--id", localID(i), "--data-dir", filepath.Join(c.dir, localID(i)), "--peers", c.peers()}, more...)
-		expectContains(c.t, semanode(c.t, args...).mustSucceed(c.t), localID(i)+" in ", "tokens from ", "If you have restored before", "--generation higher than every earlier one")
+		expectContains(c.t, semanode(c.t, args...).mustSucceed(c.t), localID(i)+" in ", "continue from the clock", "Check the clock")
 	}
 	c.startAll()
 	return c
@@ -37,8 +37,16 @@ func TestSnapshotSaveInspectRestore(t *testing.T) {
 	t.Parallel()
 	endpoints := startNodes(t, 3, "--cluster-name", "dev").endpoints()
 	file := filepath.Join(t.TempDir(), "sema.backup")
-	semanode(t, "acquire", "job", "--owner", "alice", "--timeout", "1h", "--endpoints", endpoints).mustSucceed(t)
-	semanode(t, "acquire", "task", "--owner", "bob", "--timeout", "2h", "--endpoints", endpoints).mustSucceed(t)
+	acquire := func(endpoints, name, owner string) uint64 {
+		var grant struct {
+			Token uint64 `json:",string"`
+		}
+		out := semanode(t, "acquire", name, "--owner", owner, "--ttl", "1h", "--endpoints", endpoints, "-o", "json").mustSucceed(t)
+		must(t, json.Unmarshal([]byte(out), &grant))
+		return grant.Token
+	}
+	job := acquire(endpoints, "job", "alice")
+	task := acquire(endpoints, "task", "bob")
 	save := []string{"snapshot", "save", file, "--endpoints", endpoints}
 	expectContains(t, semanode(t, save...).mustSucceed(t), "holds:", "2", "(leader)", "sha256:", "last token:")
 	info, err := os.Stat(file)
@@ -59,10 +67,10 @@ func TestSnapshotSaveInspectRestore(t *testing.T) {
 	if err := json.Unmarshal([]byte(semanode(t, "snapshot", "inspect", file, "--holds", "-o", "json").mustSucceed(t)), &b); err != nil {
 		t.Fatal(err)
 	}
-	if b.Holds != 2 || len(*b.Semaphores) != 2 || (*b.Semaphores)[0].Name != "job" || (*b.Semaphores)[0].Owner != "alice" || len(b.Members) != 3 || b.LastToken != "2" {
+	if b.Holds != 2 || len(*b.Semaphores) != 2 || (*b.Semaphores)[0].Name != "job" || (*b.Semaphores)[0].Owner != "alice" || len(b.Members) != 3 || b.LastToken != fmt.Sprint(task) {
 		t.Errorf("inspect: %+v", b)
 	}
-	expectContains(t, semanode(t, "snapshot", "inspect", file, "--holds").mustSucceed(t), "NAME", "job", "alice", "1h0m0s", b.FirstToken)
+	expectContains(t, semanode(t, "snapshot", "inspect", file, "--holds").mustSucceed(t), "NAME", "job", "alice", "1h0m0s", "continue from the clock")
 
 	dir := dataDir(t)
 	part := []string{"snapshot", "restore", file, "--id", "n1", "--peers", "n1=" + loopback.FreeAddr(), "--drop-prefix", "jo", "--drop-prefix", "x,"}
@@ -71,9 +79,11 @@ func TestSnapshotSaveInspectRestore(t *testing.T) {
 
 	fresh := newNodes(t, 1, "--cluster-name", "dev").restore(file)
 	got := semanode(t, "get", "job", "--endpoints", fresh.endpoints(), "-o", "json").mustSucceed(t)
-	expectContains(t, got, `"owner":"alice"`, `"holderToken":"1"`)
-	next := semanode(t, "acquire", "new", "--endpoints", fresh.endpoints(), "-o", "json").mustSucceed(t)
-	expectContains(t, next, `"token":"`+b.FirstToken+`"`)
+	expectContains(t, got, `"owner":"alice"`, fmt.Sprintf(`"holderToken":"%d"`, job))
+	next := acquire(fresh.endpoints(), "new", "carol")
+	if lost := acquire(endpoints, "lost", "dave"); next <= lost {
+		t.Errorf("the restored cluster granted token %d, want more than the old cluster's %d", next, lost)
+	}
 
 	second := filepath.Join(t.TempDir(), "second.backup") // a backup of the restored cluster
 	semanode(t, "snapshot", "save", second, "--endpoints", fresh.endpoints()).mustSucceed(t)
@@ -81,7 +91,9 @@ func TestSnapshotSaveInspectRestore(t *testing.T) {
 	if out := semanode(t, "list", "--endpoints", again.endpoints(), "-o", "json").mustSucceed(t); !strings.Contains(out, `"semaphores":[]`) {
 		t.Errorf("after --drop-holds, list printed %s", out)
 	}
-	expectContains(t, semanode(t, "acquire", "job", "--endpoints", again.endpoints(), "-o", "json").mustSucceed(t), fmt.Sprintf(`"token":"%d"`, 2<<44+1))
+	if last := acquire(again.endpoints(), "job", "erin"); last <= next {
+		t.Errorf("the second restore granted token %d, want more than %d", last, next)
+	}
 }
 
 // expectOnlyFile checks that file is the only entry in its directory.

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"crypto/tls"
+	"encoding/json"
 	"io"
 	"net"
 	"path/filepath"
@@ -43,8 +44,10 @@ func startPublicNode(t *testing.T, clientCA *pkitest.CA) (env []string) {
 func TestCommandsConnectToURL(t *testing.T) {
 	t.Parallel()
 	env := startPublicNode(t, nil)
+	var grant struct{ Token string }
+	must(t, json.Unmarshal([]byte(startEnv(t, env, "acquire", "a", "--ttl", "1h", "-o", "json").result().mustSucceed(t)), &grant))
 	for _, line := range []string{
-		"status", "members", "acquire a --ttl 1h", "get a", "list", "touch a --token 1", "revoke a --wait 0", "release a --token 1",
+		"status", "members", "get a", "list", "touch a --token " + grant.Token, "revoke a --wait 0", "release a --token " + grant.Token,
 		"watch a --until-free", "lock b -- true", "history", "deadlocks", "bench --workers 1 --warmup 0s --duration 500ms",
 	} {
 		startEnv(t, env, strings.Fields(line)...).result().mustSucceed(t)

@@ -35,7 +35,7 @@ func TestDocumentedCommands(t *testing.T) {
 	_, common, _ := strings.Cut(docpage.Commands(t, "../../docs/clients/cli.md", "Common commands")[0], "\n\n") // drop the lines that set the addresses
 	sh.run(`printf '#!/bin/sh\necho "$0 has run"\n' | tee backup.sh >export.sh; chmod +x backup.sh export.sh`)
 	acquired := fmt.Sprint("--token ", lastToken+4) // onHost and the two scripts take a token each before the acquire
-	sh.wantOutput("./backup.sh has run\n./export.sh has run\n", onHost+strings.Replace(common, "--token 42", acquired, 1))
+	sh.wantOutput("./backup.sh has run\n./export.sh has run\n", onHost+strings.Replace(common, "--token 1799156798482913", acquired, 1))
 
 	sh.run(onHost + "semanode acquire kept --owner accounting --timeout 1h")
 	sh.run(sh.docCommands("Start Prometheus and Grafana"))
@@ -176,8 +176,6 @@ func (sh shell) run(commands string) string {
 	cmd.Stderr = &stderr
 	cmd.WaitDelay = time.Second
 	cmd.Env = append(sh.env(), "PATH="+sh.dir+":"+os.Getenv("PATH"))
-	// Compose reads the documented override file by itself only if COMPOSE_FILE is unset.
-	cmd.Env = append(cmd.Env, "COMPOSE_FILE="+sh.files+":compose.override.yaml")
 	out, err := cmd.Output()
 	if err != nil {
 		sh.Fatalf("%s\n%v\n%s%s", commands, err, out, &stderr)

@@ -266,7 +266,7 @@ func TestPodsAreRestricted(t *testing.T) {
 }
 
 func TestValuesReachObjects(t *testing.T) {
-	objects := render(t, allFeatures, "restore=true,restoreArgs={--generation=100},originalNamespace=old,storage.className=fast",
+	objects := render(t, allFeatures, "restore=true,restoreArgs={--generation=200},originalNamespace=old,storage.className=fast",
 		"nodeSelector.pool=locks,tolerations[0].key=locks,priorityClassName=high,imagePullSecrets[0].name=pull",
 		"monitoring.labels.release=prometheus,monitoring.namespace=observability,image.tag=old,image.jobsTag=new")
 	for _, o := range objects {
@@ -274,7 +274,7 @@ func TestValuesReachObjects(t *testing.T) {
 			expectContains(t, toYAML(t, pod), "pool: locks", "key: locks", "priorityClassName: high", "name: pull")
 		}
 	}
-	expectContains(t, toYAML(t, only[*appsv1.StatefulSet](t, objects)), "--generation=100", "value: old", "storageClassName: fast", "semanode:old")
+	expectContains(t, toYAML(t, only[*appsv1.StatefulSet](t, objects)), "--generation=200", "value: old", "storageClassName: fast", "semanode:old")
 	expectContains(t, toYAML(t, only[*batchv1.Job](t, objects)), "semanode:new")
 	expectContains(t, toYAML(t, only[*batchv1.CronJob](t, objects)), "semanode:new", "--rotate=7", "suspend: true")
 	expectContains(t, toYAML(t, only[*monitoring.PodMonitor](t, objects)), "release: prometheus")

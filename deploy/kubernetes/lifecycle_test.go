@@ -15,7 +15,6 @@ func TestLifecycle(t *testing.T) {
 	h := newHost(t)
 	h.Copy("deploy/kubernetes")
 	h.Publish("v1.0.0", "v1.0.1")
-	h.Edit(overlay, "components:\n", "components:\n  - ../components/clock-tokens\n")
 	h.install()
 	clients := h.startLoad()
 	h.runJob()

@@ -215,7 +215,7 @@ func debLifecycle(t *testing.T, b built) {
 	m.wantOutput("ok", "runuser -u semanode -- semanode config check /etc/semanode/semanode.yaml")
 	m.run("systemctl enable --now semanode")
 	m.wantOutput("leader", "semanode status")
-	m.wantOutput("token 1", "semanode lock job -- sh -c 'echo token $SEMA_TOKEN'")
+	m.wantOutput("16 digits", "semanode lock job -- sh -c 'echo ${#SEMA_TOKEN} digits'")
 
 	// The gateway starts only when it is enabled, and takes locks from within its sandbox.
 	m.wantOutput("disabled", "systemctl is-enabled semanode-redis || true")

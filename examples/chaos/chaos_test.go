@@ -149,7 +149,7 @@ func (e example) test(t *testing.T, semanode string, fenced bool, flags ...strin
 		return string(out), cmd.ProcessState.ExitCode()
 	}
 
-	args := slices.Concat([]string{semanode, "chaos", "--clock-tokens", "--workers", "3", "--check", quote(e.check)}, flags, []string{"--"}, e.worker)
+	args := slices.Concat([]string{semanode, "chaos", "--workers", "3", "--check", quote(e.check)}, flags, []string{"--"}, e.worker)
 	want := checkFailed
 	if fenced {
 		args = append(args, "--fence")

@@ -34,7 +34,7 @@ var (
 	ttl      = flag.Duration("ttl", 15*time.Second, "how long no job runs after the elected replica crashes")
 	cleanup  = flag.Duration("cleanup", 2*time.Second, "interval of the cleanup job")
 
-	clockTokens = flag.Bool("clock-tokens", false, "start fencing tokens above those of earlier clusters; cannot be undone")
+	clockTokens = flag.Bool("clock-tokens", false, "raise the small fencing tokens of an older cluster; cannot be undone")
 )
 
 var version = "dev" // set with -ldflags "-X main.version=v2"

@@ -29,7 +29,7 @@ func TestDeposit(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer admin.Close()
-	// Each run has a new cluster, whose tokens start again, so it also needs a new sema_fence.
+	// Virtual time starts again in each run, and so do the tokens, so each run needs a new sema_fence.
 	_, err = admin.Exec(`DROP TABLE IF EXISTS account, sema_fence;
 		CREATE TABLE account (id bigint PRIMARY KEY, balance bigint NOT NULL);
 		INSERT INTO account VALUES (7, 0);` + fence.Schema)

@@ -42,8 +42,8 @@ class FakeCluster:
     def __init__(self, *, clock_tokens: bool = False) -> None:
         """Create an empty cluster, which does not need to be closed.
 
-        Its tokens begin at 1. With `clock_tokens`, they begin at the Unix time in microseconds, as with
-        `semanode dev --clock-tokens`, so a database that has seen the tokens of an earlier cluster accepts them.
+        Its tokens begin at 1. With `clock_tokens`, they begin at the Unix time in microseconds, as in
+        a real cluster, so a database that has seen the tokens of an earlier cluster accepts them.
         """
         self._memory = Memory(_clock.unix_microseconds() if clock_tokens else 0)
 

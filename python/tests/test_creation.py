@@ -1,4 +1,4 @@
-"""A cluster that is created again repeats its tokens. Only the creation time shows that a grant is another one."""
+"""A cluster that is created again can repeat its tokens. Only the creation time shows that a grant is another one."""
 
 from __future__ import annotations
 

@@ -7,7 +7,7 @@ import { Client, type ClientOptions } from "./index.js";
 export interface NodeOptions {
   /** The semanode binary. The default is `$SEMANODE`, or `semanode` in `$PATH`. */
   binary?: string;
-  /** Starts the node with `--clock-tokens`, for tests whose database outlives the node. The default is false. */
+  /** @deprecated It has no effect, because the tokens of every new node start from the clock. */
   clockTokens?: boolean;
   /** Further flags of `semanode serve`. */
   flags?: readonly string[];
@@ -60,12 +60,11 @@ export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
   const { binary = process.env.SEMANODE || "semanode", flags = [], timeout = 30_000 } = options;
   const validTimeout = timeout > 0 && timeout < 2 ** 31;
   if (!validTimeout) throw new RangeError(`timeout must be 1 to 2^31-1 ms, not ${timeout}`);
-  const tokens = options.clockTokens ? ["--clock-tokens"] : [];
   for (let attempt = 1; ; attempt++) {
     const raft = await freeAddress();
     const addresses = ["--grpc-addr", "127.0.0.1:0", "--raft-addr", raft, "--peers", `test=${raft}`];
     const fast = ["--election-timeout", "100ms"]; // A new node waits for four of these before it bootstraps.
-    const command = [binary, "serve", "--id", "test", ...addresses, ...fast, ...tokens, ...flags];
+    const command = [binary, "serve", "--id", "test", ...addresses, ...fast, ...flags];
     const started = await launch(timeout, command);
     if (!("log" in started)) return started;
     if (started.log.startsWith(`spawn ${binary} ENOENT`)) {

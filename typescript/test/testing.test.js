@@ -70,15 +70,14 @@ test("a node starts and stops under fake timers", { ...limit, skip: !mock.timers
   await (await startNode()).stop();
 });
 
-test("with clockTokens, the tokens of a new node exceed those of the previous one", limit, async () => {
-  async function firstToken(options) {
-    const node = await startNode(options);
+test("the tokens of a new node exceed those of the previous one", limit, async () => {
+  async function firstToken() {
+    const node = await startNode();
     const token = node.client().withLock("job", (lock) => lock.token);
     return await token.finally(node.stop);
   }
-  assert.equal(await firstToken(), 1n);
-  const earlier = await firstToken({ clockTokens: true });
-  const later = await firstToken({ clockTokens: true });
+  const earlier = await firstToken();
+  const later = await firstToken();
   assert.ok(later > earlier, `token ${later} followed ${earlier}`);
 });
 

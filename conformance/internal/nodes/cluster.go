@@ -52,10 +52,10 @@ type Config struct {
 	AccessTokens []string
 	// RequestRate, if not zero, gives AccessTokens a separate identity, which may send this many requests per second.
 	RequestRate int
-	// ClockTokens starts the nodes with --clock-tokens.
-	ClockTokens bool
 	// Backup is the path of a backup from which to restore the nodes. If it is empty, they start without data.
 	Backup string
+	// Generation is the --generation of that restore.
+	Generation int
 }
 
 // Cluster is a running cluster.
@@ -194,7 +194,8 @@ func (n *Node) listen(cfg Config) (err error) {
 func (n *Node) start(ctx context.Context, cfg Config, peers []string) error {
 	member := []string{"--id", n.ID, "--data-dir", filepath.Join(cfg.Dir, n.ID), "--peers", strings.Join(peers, ",")}
 	if cfg.Backup != "" {
-		if err := runCommand(ctx, cfg.Semanode, append([]string{"snapshot", "restore", cfg.Backup}, member...)...); err != nil {
+		restore := []string{"snapshot", "restore", cfg.Backup, "--generation", fmt.Sprint(cfg.Generation)}
+		if err := runCommand(ctx, cfg.Semanode, append(restore, member...)...); err != nil {
 			return err
 		}
 	}
@@ -207,9 +208,6 @@ func (n *Node) start(ctx context.Context, cfg Config, peers []string) error {
 		"--max-memory", cmp.Or(cfg.MaxMemory, "64MB"),
 	}
 	n.args = append(n.args, member...)
-	if cfg.ClockTokens {
-		n.args = append(n.args, "--clock-tokens")
-	}
 	if n.metricsAddr != "" {
 		n.args = append(n.args, "--metrics-addr", n.metricsAddr)
 	}

@@ -32,7 +32,7 @@ def application(request: pytest.FixtureRequest) -> Application:
 
 @pytest.fixture(scope="module")
 def endpoint(binary: str, application: Application) -> Iterator[str]:
-    command = [binary, "dev", "--clock-tokens", "--nodes", "1", "--port", "0"]
+    command = [binary, "dev", "--nodes", "1", "--port", "0"]
     with subprocess.Popen(command, env=environment(""), stdout=subprocess.PIPE, text=True) as node:
         try:
             assert node.stdout

@@ -21,7 +21,7 @@ def test_chaos(binary: str, application: Application, database: Database, tmp_pa
     worker = [str(CHAOS / "worker.sh"), application.command, *REQUESTS]
     with reserved_ports(4) as base_port:
         run = subprocess.run(
-            [binary, "chaos", "--clock-tokens", "--output", "json", "--check", check, "--", *worker],
+            [binary, "chaos", "--output", "json", "--check", check, "--", *worker],
             cwd=application.directory,
             env=environment(database.url) | {"BASE_PORT": str(base_port)},
             stdout=subprocess.PIPE,

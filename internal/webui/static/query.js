@@ -75,7 +75,7 @@ function periodText(from, to) {
 export function parameters(from) {
   const params = { prefix: from.prefix ?? '', exact: from.exact && from.prefix ? 'true' : '', owner: from.owner ?? '', token: from.token?.trim() ?? '' };
   if (!/^\d*$/.test(params.token)) {
-    throw new Refusal('INVALID', 'The token must be a number, such as 4711.');
+    throw new Refusal('INVALID', 'The token must be a number, such as 1799156798482913.');
   }
   return { ...params, since: from.from, until: from.to };
 }

@@ -1,6 +1,6 @@
 """Distinguishes two grants with the same name and token, by their creation times.
 
-A cluster that is deleted and created again repeats its tokens, so a renewal can succeed for another client's lock.
+A cluster that is deleted and created again can repeat its tokens, so a renewal can succeed for another client's lock.
 """
 
 from __future__ import annotations

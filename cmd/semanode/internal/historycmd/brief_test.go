@@ -11,7 +11,7 @@ import (
 
 func TestDocumentedHistoryMatchesTerminal(t *testing.T) {
 	s := &fakeSource{width: 80, history: sema.History{Records: []sema.HistoryRecord{{
-		Parts: []sema.Part{{Name: "nightly-report"}}, Token: 4711, Owner: "cron@host-a:812", Waited: 1200 * time.Millisecond,
+		Parts: []sema.Part{{Name: "nightly-report"}}, Token: 1799156798482913, Owner: "cron@host-a:812", Waited: 1200 * time.Millisecond,
 		GrantedAt: night.Add(-599 * time.Second), Duration: 869 * time.Second, End: sema.EndExpired}}}}
 	got, err := s.run(t, "nightly-report", "--at", "02:14")
 	if err != nil {

@@ -41,12 +41,12 @@ func briefList(t *testing.T, locks ...description) string {
 func TestDocumentedListMatchesTerminal(t *testing.T) {
 	t.Parallel()
 	got := briefList(t,
-		heldFor("accounts/17", "pay-1:55", 4711, 11*time.Second, withQueue(1, 8*time.Second),
+		heldFor("accounts/17", "pay-1:55", 1799156798484711, 11*time.Second, withQueue(1, 8*time.Second),
 			func(s *description) { s.deadlocked = true }),
-		heldFor("exports", "worker-5.eu.example.com:4104", 4698, 47*time.Second, withQueue(14, 235*time.Second),
+		heldFor("exports", "worker-5:4104", 1799156798484698, 47*time.Second, withQueue(14, 235*time.Second),
 			withSharing(sema.Sharing{Terms: sema.Terms{Permits: 4}, Holders: 4}),
 			func(s *description) { s.info.SetPermitUsage(4, 4) }),
-		heldFor("tenants/3f2b8c1e-9d4a-4b7e-8a21-5c6d7e8f9a0b/render", "web-3:902", 4702, 30*time.Second))
+		heldFor("tenants/3f2b8c1e-9d4a-4b7e-8a21-5c6d7e8f9a0b/render", "web-3:902", 1799156798484702, 30*time.Second))
 	page, err := os.ReadFile("../../../../docs/clients/cli.md")
 	must(t, err)
 	if !strings.Contains(string(page), "```text\n"+got+"```") {

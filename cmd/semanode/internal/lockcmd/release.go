@@ -36,7 +36,7 @@ several holders and --token is missing; the error then lists their tokens.
 count, in which each holder counts as one lock, and prompts for confirmation.
 Locks acquired after the count are not affected. If you interrupt the command,
 run it again to release the rest.` + output.DocsLink + "docs/clients/cli.md",
-		Example: `  semanode release nightly-report --token 42
+		Example: `  semanode release nightly-report --token 1799156798482913
   semanode release nightly-report --force
   semanode release --force --prefix jobs/2024-`,
 		Args:              releaseArgs,

@@ -55,7 +55,7 @@ func NewRevoke() *cobra.Command {
 		Long:       revokeHelp,
 		Example: `  semanode revoke nightly-report
   semanode revoke env/prod --grace 2m --wait 5m
-  semanode revoke gpu --token 42 --wait 0`,
+  semanode revoke gpu --token 1799156798482913 --wait 0`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}

@@ -26,7 +26,7 @@ can still be renewed if no other client has acquired it.
 Touch exits with 3 if you no longer hold the lock, or if renewals have ended
 because it was revoked or reached its maximum hold time. In that case, stop the
 work that the lock protects. Until then, the output shows such a cutoff.` + output.DocsLink + "docs/clients/cli.md",
-		Example:           `  semanode touch nightly-report --token 42`,
+		Example:           `  semanode touch nightly-report --token 1799156798482913`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}

@@ -21,9 +21,7 @@ type demoCheck struct {
 	running     int        // sections in progress
 	done        int        // completed sections
 	overlaps    int        // sections that began while another ran in the same slot
-	firstToken  uint64
-	lastToken   uint64
-	staleTokens int // tokens not greater than the previous one in the same slot
+	staleTokens int        // tokens not greater than the previous one in the same slot
 	lastEnd     time.Time
 	pause       time.Duration // longest time without a running section
 	pauseBegan  time.Time
@@ -59,14 +57,10 @@ func (l *demoCheck) enter(slot int, token uint64) *atomic.Int64 {
 	}
 	in.running++
 	l.running++
-	if l.firstToken == 0 {
-		l.firstToken = token
-	}
 	if token <= in.lastToken {
 		l.staleTokens++
 	}
 	in.lastToken = token
-	l.lastToken = token
 	return &in.counter
 }
 
@@ -162,7 +156,7 @@ func (l *demoCheck) summary(out io.Writer, interrupted bool) error {
 		check(l.overlaps == 0, "at most %d concurrent holders: %d critical sections overlapped in a slot", permits, l.overlaps)
 	}
 	check(number == int64(l.done), "no lost updates: %d increments, counter at %d", l.done, number)
-	check(l.staleTokens == 0, "fencing tokens increased from %d to %d: %d out of order", l.firstToken, l.lastToken, l.staleTokens)
+	check(l.staleTokens == 0, "fencing tokens increased: %d out of order", l.staleTokens)
 	fmt.Fprintf(out, "        the longest pause was %v, %s\n", roundDuration(l.pause), when)
 	if failed {
 		return errDemo

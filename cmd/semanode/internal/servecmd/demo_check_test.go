@@ -30,8 +30,8 @@ func TestDemoCheckDetectsViolations(t *testing.T) {
 			section(l, 7)
 			l.slots[0].counter.Add(-1)
 		}, "FAIL  no lost updates: 3 increments, counter at 2"},
-		{"decreasing token", func(l *demoCheck) { section(l, 1) }, "FAIL  fencing tokens increased from 5 to 1: 1 out of order"},
-		{"repeated token", func(l *demoCheck) { section(l, 6) }, "FAIL  fencing tokens increased from 5 to 6: 1 out of order"},
+		{"decreasing token", func(l *demoCheck) { section(l, 1) }, "FAIL  fencing tokens increased: 1 out of order"},
+		{"repeated token", func(l *demoCheck) { section(l, 6) }, "FAIL  fencing tokens increased: 1 out of order"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			l := newDemoCheck(1)

@@ -1,5 +1,5 @@
-# Starts the fencing tokens at the current time, above those of earlier clusters. This cannot be undone.
-# See docs/guides/fencing.md#clock-tokens.
+# Raises the small fencing tokens of a cluster from an earlier release to the current time. This cannot be undone.
+# A new cluster does not need it. See docs/guides/fencing-details.md#enabling-clock-tokens.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

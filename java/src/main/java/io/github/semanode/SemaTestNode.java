@@ -56,8 +56,7 @@ public final class SemaTestNode implements AutoCloseable {
      * Starts a node, and waits up to 30 s until it is ready. The executable is {@code $SEMANODE}, or else {@code
      * semanode} in {@code $PATH}.
      *
-     * @param flags further flags of {@code semanode serve}. Pass {@code --clock-tokens} if a fenced database outlives
-     *     the node, because each node otherwise begins at token 1.
+     * @param flags further flags of {@code semanode serve}
      * @throws SemaException if the node does not start, or if the thread is interrupted, whose status then stays set.
      *     It is unchecked so that a field's initializer can call this method.
      */

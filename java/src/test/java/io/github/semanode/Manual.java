@@ -110,10 +110,10 @@ public final class Manual implements AutoCloseable {
         return Files.readString(Path.of("..", page)).replace("\r\n", "\n");
     }
 
-    /** Returns the lines that the examples have printed, with 1 in the place of each token. */
+    /** Returns the lines that the examples have printed, with the manual's token in the place of each real one. */
     static List<String> output() {
         return PRINTED.toString(UTF_8)
-                .replaceAll("token \\d+", "token 1")
+                .replaceAll("token \\d+", "token 1799156798482913")
                 .lines()
                 .toList();
     }

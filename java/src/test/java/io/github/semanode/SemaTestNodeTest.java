@@ -46,7 +46,7 @@ class SemaTestNodeTest {
     void clockTokensRiseFromOneNodeToTheNext() throws Exception {
         long previous = Integer.MAX_VALUE;
         for (int i = 0; i < 2; i++) {
-            try (SemaTestNode node = SemaTestNode.start("--clock-tokens");
+            try (SemaTestNode node = SemaTestNode.start();
                     Hold hold = node.client().lock("report").acquire()) {
                 assertThat(hold.token()).isGreaterThan(previous);
                 assertThat(hold.fence()).isEqualTo(Long.toString(hold.token()));
