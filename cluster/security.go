@@ -9,6 +9,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/member"
+	"github.com/semanode/sema/internal/accessmode"
 	"github.com/semanode/sema/internal/network/hostport"
 	"github.com/semanode/sema/internal/network/raftport"
 )
@@ -32,20 +33,32 @@ func (c Config) validateListen() error {
 			errs = append(errs, member.Invalid("peer-tls", "", "a valid TLS configuration for a node: "+err.Error()))
 		}
 	}
+	if c.InsecureTokens && c.admitsAnyClient() { // on loopback too, because the setting suggests that a proxy exposes the port
+		errs = append(errs, member.Invalid("insecure-tokens", "true", accessFileFlag+" as well, because otherwise no token is checked"))
+	}
 	if c.Insecure || c.Host.Network != nil { // a simulated network is not exposed
 		return errors.Join(errs...)
 	}
-	reject := func(field, addr, need string) {
-		errs = append(errs, &sema.InvalidError{Field: field, Value: addr, Limit: "TLS on a non-loopback address: " + need + "; " +
+	reject := func(field, addr, protection, settings string) {
+		errs = append(errs, &sema.InvalidError{Field: field, Value: addr, Limit: protection + " on a non-loopback address: " + settings + "; " +
 			"or --insecure (Config.Insecure) to give full access to anyone who can reach the port"})
 	}
 	if c.PeerTLS == nil && beyondLoopback(c.RaftAddr) {
-		reject("raft-addr", c.RaftAddr, peerTLSFlags)
+		reject("raft-addr", c.RaftAddr, "TLS", peerTLSFlags)
 	}
-	if c.TLS == nil && c.GRPCAddr != "" && beyondLoopback(c.GRPCAddr) {
-		reject("grpc-addr", c.GRPCAddr, clientTLSFlags+", and for clients "+clientAuthFlags)
+	switch {
+	case !beyondLoopback(c.GRPCAddr):
+	case c.TLS == nil:
+		reject("grpc-addr", c.GRPCAddr, "TLS", clientTLSFlags+", and for clients "+clientAuthFlags)
+	case c.admitsAnyClient():
+		reject("grpc-addr", c.GRPCAddr, "client authentication", clientAuthFlags)
 	}
 	return errors.Join(errs...)
+}
+
+// admitsAnyClient reports whether the node has a client port that is known to require no credentials.
+func (c Config) admitsAnyClient() bool {
+	return c.AccessFile == "" && c.accessWithoutFile() == accessmode.Open
 }
 
 // Opening describes a port that a valid configuration leaves unprotected, possibly by mistake.
@@ -64,13 +77,12 @@ func (l Opening) String() string {
 // Openings returns the ports that the configuration leaves unprotected. The node logs a warning for
 // each at startup. A loopback port is open to every local process, but is reported only if the
 // node's other port authenticates its callers, because a local process could then bypass that
-// check. InsecureTokens without client authentication is reported on any address, because it suggests
-// that a proxy exposes the port.
+// check.
 func (c Config) Openings() (all []Opening) {
 	if c.Host.Network != nil {
 		return nil
 	}
-	certificate, known := needsCertificate(c.TLS)
+	certificate, _ := needsCertificate(c.TLS)
 	checksClients := c.GRPCAddr != "" && (c.AccessFile != "" || certificate)
 	if c.PeerTLS == nil && (checksClients || beyondLoopback(c.RaftAddr)) {
 		who := "anyone who can reach the port"
@@ -82,12 +94,6 @@ func (c Config) Openings() (all []Opening) {
 			despite = ", bypassing client authentication by joining the cluster as a voter"
 		}
 		all = append(all, Opening{"raft-addr", c.RaftAddr, "listening without TLS: " + who + " has full access" + despite, peerTLSFlags})
-	}
-	expectsTokens := c.GRPCAddr != "" && c.InsecureTokens
-	admitsAnyone := known && !checksClients
-	if expectsTokens && admitsAnyone {
-		what := "access tokens are not checked: anyone who can reach the port or its proxy can acquire and release any lock"
-		all = append(all, Opening{"grpc-addr", c.GRPCAddr, what, accessFileFlag})
 	}
 	if c.GRPCAddr == "" || !beyondLoopback(c.GRPCAddr) {
 		return all
@@ -103,7 +109,7 @@ func (c Config) Openings() (all []Opening) {
 	case c.TLS == nil:
 		what = "listening without TLS: access tokens from other machines are rejected, and anyone on the network path can " +
 			"read and modify traffic"
-	case c.AccessFile == "" && !certificate && known:
+	case c.admitsAnyClient():
 		what = "TLS without client authentication: anyone who can reach the port can acquire and release any lock"
 		fix = clientAuthFlags
 	default:

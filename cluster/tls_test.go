@@ -103,10 +103,11 @@ func TestNodeWithoutCertificateIsRejected(t *testing.T) {
 	})
 }
 
-// A non-loopback address requires TLS or Insecure.
+// A non-loopback address requires Insecure, or TLS and client authentication.
 func TestValidateRequiresTLSBeyondLoopback(t *testing.T) {
 	node := pkitest.New(t).Config(nil)
 	peer := func() *tls.Config { return node }
+	verified := &tls.Config{Certificates: node.Certificates, ClientAuth: tls.RequireAndVerifyClientCert}
 	for _, tc := range []struct {
 		name string
 		cfg  cluster.Config
@@ -119,8 +120,8 @@ func TestValidateRequiresTLSBeyondLoopback(t *testing.T) {
 		{"any address, v6", cluster.Config{RaftAddr: "[::]:0", GRPCAddr: "[fe80::1]:0"}, []string{"raft-addr", "grpc-addr"}},
 		{"host name", cluster.Config{RaftAddr: "n1.example.com:1"}, []string{"raft-addr"}},
 		{"peer TLS only", cluster.Config{RaftAddr: "10.0.0.1:1", GRPCAddr: "10.0.0.1:2", PeerTLS: peer}, []string{"grpc-addr"}},
-		{"client TLS only", cluster.Config{RaftAddr: "10.0.0.1:1", GRPCAddr: "10.0.0.1:2", TLS: node}, []string{"raft-addr"}},
-		{"TLS", cluster.Config{RaftAddr: "10.0.0.1:1", GRPCAddr: "10.0.0.1:2", PeerTLS: peer, TLS: node}, nil},
+		{"client TLS only", cluster.Config{RaftAddr: "10.0.0.1:1", GRPCAddr: "10.0.0.1:2", TLS: verified}, []string{"raft-addr"}},
+		{"TLS", cluster.Config{RaftAddr: "10.0.0.1:1", GRPCAddr: "10.0.0.1:2", PeerTLS: peer, TLS: verified}, nil},
 		{"insecure", cluster.Config{RaftAddr: "10.0.0.1:1", GRPCAddr: "10.0.0.1:2", Insecure: true}, nil},
 		{"peer TLS without a CA", cluster.Config{RaftAddr: "127.0.0.1:0", PeerTLS: func() *tls.Config { return &tls.Config{Certificates: node.Certificates} }}, []string{"peer-tls"}},
 		{"nil peer TLS", cluster.Config{RaftAddr: "127.0.0.1:0", PeerTLS: func() *tls.Config { return nil }}, []string{"peer-tls"}},
@@ -141,6 +142,50 @@ func TestValidateRequiresTLSBeyondLoopback(t *testing.T) {
 	}
 }
 
+func TestValidateRejectsUnauthenticatedClientPort(t *testing.T) {
+	withAuth := func(auth tls.ClientAuthType) *tls.Config { return &tls.Config{ClientAuth: auth} }
+	open := withAuth(tls.NoClientCert)
+	reloaded := &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return open, nil }}
+	custom := &tls.Config{VerifyConnection: func(tls.ConnectionState) error { return nil }}
+	const local, remote = "127.0.0.1:2", "10.0.0.1:2"
+	const noAuthentication = "grpc-addr --tls-client-ca --access-file --insecure"
+	const uncheckedTokens = "insecure-tokens --access-file"
+	for name, tc := range map[string]struct {
+		cfg  cluster.Config
+		want string // the words of the error, or "" if the configuration is valid
+	}{
+		"TLS alone":              {cluster.Config{GRPCAddr: remote, TLS: open}, noAuthentication},
+		"all interfaces":         {cluster.Config{GRPCAddr: ":2", TLS: open}, noAuthentication},
+		"reloaded TLS":           {cluster.Config{GRPCAddr: remote, TLS: reloaded}, noAuthentication},
+		"optional certificate":   {cluster.Config{GRPCAddr: remote, TLS: withAuth(tls.VerifyClientCertIfGiven)}, noAuthentication},
+		"unverified certificate": {cluster.Config{GRPCAddr: remote, TLS: withAuth(tls.RequireAnyClientCert)}, noAuthentication},
+		"verified certificate":   {cluster.Config{GRPCAddr: remote, TLS: withAuth(tls.RequireAndVerifyClientCert)}, ""},
+		"custom verification":    {cluster.Config{GRPCAddr: remote, TLS: custom}, ""},
+		"access file":            {cluster.Config{GRPCAddr: remote, TLS: open, AccessFile: "f"}, ""},
+		"insecure":               {cluster.Config{GRPCAddr: remote, TLS: open, Insecure: true}, ""},
+		"loopback":               {cluster.Config{GRPCAddr: local, TLS: open}, ""},
+
+		"unchecked tokens":             {cluster.Config{GRPCAddr: remote, Insecure: true, InsecureTokens: true}, uncheckedTokens},
+		"unchecked tokens on loopback": {cluster.Config{GRPCAddr: local, InsecureTokens: true}, uncheckedTokens},
+		"checked tokens":               {cluster.Config{GRPCAddr: remote, Insecure: true, InsecureTokens: true, AccessFile: "f"}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tc.cfg.ID = "n1"
+			tc.cfg.DataDir = "d"
+			tc.cfg.RaftAddr = "127.0.0.1:1"
+			err := tc.cfg.Validate()
+			if (err == nil) != (tc.want == "") {
+				t.Fatalf("got %v, want an error with %q", err, tc.want)
+			}
+			for word := range strings.FieldsSeq(tc.want) {
+				if !errors.Is(err, sema.ErrInvalid) || !strings.Contains(err.Error(), word) {
+					t.Errorf("got %v, want ErrInvalid with %s", err, word)
+				}
+			}
+		})
+	}
+}
+
 // A valid configuration may still leave a port unprotected. Each warning describes the risk and names
 // the flags that fix it.
 func TestOpeningsReportUnprotectedPorts(t *testing.T) {
@@ -149,7 +194,6 @@ func TestOpeningsReportUnprotectedPorts(t *testing.T) {
 	peer := func() *tls.Config { return node }
 	unverified := &tls.Config{Certificates: node.Certificates}
 	verified := &tls.Config{Certificates: node.Certificates, ClientCAs: ca.Pool(), ClientAuth: tls.RequireAndVerifyClientCert}
-	optional := &tls.Config{Certificates: node.Certificates, ClientCAs: ca.Pool(), ClientAuth: tls.VerifyClientCertIfGiven}
 	renewed := func(c *tls.Config) *tls.Config {
 		return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return c, nil }}
 	}
@@ -168,10 +212,7 @@ func TestOpeningsReportUnprotectedPorts(t *testing.T) {
 		{"with tokens", cluster.Config{RaftAddr: remote, GRPCAddr: remote, PeerTLS: peer, TLS: renewed(unverified), AccessFile: "f"}, nil},
 		{"custom TLS callback", cluster.Config{RaftAddr: remote, GRPCAddr: remote, PeerTLS: peer, TLS: custom}, nil},
 
-		{"no client authentication", cluster.Config{RaftAddr: remote, GRPCAddr: remote, PeerTLS: peer, TLS: renewed(unverified)}, []string{"grpc-addr 10.0.0.1:1: TLS without client authentication: --tls-client-ca --access-file"}},
-		{"no client authentication, static config", cluster.Config{RaftAddr: remote, GRPCAddr: remote, PeerTLS: peer, TLS: unverified}, []string{"grpc-addr --tls-client-ca --access-file"}},
-		{"optional client certificate", cluster.Config{RaftAddr: remote, GRPCAddr: remote, PeerTLS: peer, TLS: optional}, []string{"grpc-addr --tls-client-ca --access-file"}},
-		{"no client authentication, any address", cluster.Config{RaftAddr: local, GRPCAddr: ":1", PeerTLS: peer, TLS: unverified}, []string{"grpc-addr --tls-client-ca --access-file"}},
+		{"no client authentication", cluster.Config{RaftAddr: remote, GRPCAddr: remote, PeerTLS: peer, TLS: renewed(unverified), Insecure: true}, []string{"grpc-addr 10.0.0.1:1: TLS without client authentication: --tls-client-ca --access-file"}},
 		{"no client authentication, loopback", cluster.Config{RaftAddr: local, GRPCAddr: local, TLS: unverified}, nil},
 
 		{"access file without peer TLS", cluster.Config{RaftAddr: local, GRPCAddr: local, AccessFile: "f"}, []string{"raft-addr any process on this machine joining --peer-tls-ca"}},
@@ -180,8 +221,6 @@ func TestOpeningsReportUnprotectedPorts(t *testing.T) {
 		{"insecure with an access file", cluster.Config{RaftAddr: remote, GRPCAddr: remote, Insecure: true, AccessFile: "f"}, []string{"raft-addr anyone full access joining --peer-tls-ca", "grpc-addr tokens rejected --tls-cert"}},
 		{"insecure tokens", cluster.Config{RaftAddr: local, GRPCAddr: remote, PeerTLS: peer, Insecure: true, InsecureTokens: true, AccessFile: "f"}, []string{"grpc-addr read reuse tokens --tls-cert"}},
 
-		{"unchecked tokens", cluster.Config{RaftAddr: local, GRPCAddr: remote, Insecure: true, InsecureTokens: true}, []string{"grpc-addr tokens not checked --access-file", "grpc-addr without TLS"}},
-		{"unchecked tokens, loopback", cluster.Config{RaftAddr: local, GRPCAddr: local, InsecureTokens: true}, []string{"grpc-addr tokens not checked --access-file"}},
 		{"insecure tokens without a client port", cluster.Config{RaftAddr: local, InsecureTokens: true}, nil},
 		{"insecure tokens with mutual TLS", cluster.Config{RaftAddr: local, GRPCAddr: remote, PeerTLS: peer, TLS: verified, InsecureTokens: true}, nil},
 		{"insecure tokens with a custom TLS callback", cluster.Config{RaftAddr: local, GRPCAddr: remote, TLS: custom, InsecureTokens: true}, nil},

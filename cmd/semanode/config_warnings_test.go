@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -37,7 +38,7 @@ func TestConfigCheckWarnsAboutInsecureSettings(t *testing.T) {
 		{"as recommended", reached, [][]string{tls, peers, clients}, nil},
 		{"with rules", reached, [][]string{tls, peers, rules}, nil},
 		{"with rules on loopback", here, [][]string{tls, peers, rules}, nil},
-		{"TLS alone", reached, [][]string{tls, peers}, []string{"warning: grpc-addr 10.0.0.1:7362: TLS without client authentication"}},
+		{"insecure with TLS", reached, [][]string{tls, peers, {"--insecure"}}, []string{"warning: grpc-addr 10.0.0.1:7362: TLS without client authentication"}},
 		{"rules without peer TLS on loopback", here, [][]string{rules}, []string{"warning: raft-addr 127.0.0.1:7373: listening without TLS: any process on this machine"}},
 		{"insecure", reached, [][]string{{"--insecure"}}, []string{"warning: raft-addr 10.0.0.1:7373", "warning: grpc-addr 10.0.0.1:7362"}},
 	} {
@@ -61,6 +62,22 @@ func TestConfigCheckWarnsAboutInsecureSettings(t *testing.T) {
 				t.Errorf("as JSON: %+v", response)
 			}
 		})
+	}
+}
+
+func TestNodeThatAdmitsAnyClientIsRejected(t *testing.T) {
+	t.Parallel()
+	d := newCertDir(t)
+	d.cert("node n1 --host 192.0.2.1").mustSucceed(t)
+	node := []string{"--id", "n1", "--data-dir", d.path("n1"), "--raft-addr", "127.0.0.1:1", "--peers", "n1=127.0.0.1:1",
+		"--grpc-addr", "192.0.2.1:7362", "--log-level", "error"}
+	for want, flags := range map[string][]string{
+		"client authentication on a non-loopback address: --tls-client-ca": {"--tls-cert", d.path("n1.pem"), "--tls-key", d.path("n1-key.pem")},
+		`invalid insecure-tokens "true": want --access-file`:               {"--insecure", "--insecure-tokens"},
+	} {
+		for _, command := range [][]string{{"serve"}, {"config", "check"}} {
+			expectContains(t, semanode(t, slices.Concat(command, node, flags)...).mustFail(t, exitUsage), want)
+		}
 	}
 }
 

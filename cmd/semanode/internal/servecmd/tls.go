@@ -33,9 +33,10 @@ func addServeTLS(cmd *cobra.Command, cfg *cluster.Config) *serveTLS {
 	flags.StringVar(&t.peerCert, "peer-tls-cert", "",
 		"certificate `FILE` presented to other nodes; must include the name\nnode.sema (default --tls-cert)")
 	flags.StringVar(&t.peerKey, "peer-tls-key", "", "key `FILE` for --peer-tls-cert (default --tls-key)")
-	flags.BoolVar(&cfg.Insecure, "insecure", false, "allow remote connections without TLS; anyone who can reach the ports\nhas full access")
+	flags.BoolVar(&cfg.Insecure, "insecure", false,
+		"allow remote connections without TLS or authentication; anyone who\ncan reach the ports has full access")
 	flags.BoolVar(&cfg.InsecureTokens, "insecure-tokens", false,
-		"accept access tokens from remote clients without TLS, which exposes\nthem to eavesdropping; not implied by --insecure")
+		"accept access tokens from remote clients without TLS, which exposes\nthem to eavesdropping; requires --access-file, and is not implied\nby --insecure")
 	return t
 }
 
