@@ -43,7 +43,7 @@ func Parse(data []byte) (*Policy, error) {
 	}
 	p := &parser{groups: map[string]group{}, names: map[string]string{}, hashes: map[Hash]string{},
 		policy: &Policy{identities: map[string]*Identity{}, byToken: map[uint64][]credential{},
-			byName: map[certName]*Identity{}, sum: sha256.Sum256(data)}}
+			byName: map[certName]*Identity{}, required: true, sum: sha256.Sum256(data)}}
 	p.file(root)
 	if p.errs == nil {
 		p.build()

@@ -26,7 +26,7 @@ type Policy struct {
 // Warnings describes the rules that are valid but probably mistaken. Each warning starts with the line number.
 func (p *Policy) Warnings() []string { return slices.Clone(p.warnings) }
 
-// Required reports whether new nodes must have an access file to join the cluster.
+// Required reports whether new nodes must have an access file to join the cluster. The default is true.
 func (p *Policy) Required() bool { return p.required }
 
 // Sum returns the SHA-256 of the access file.

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"strings"
@@ -68,43 +69,53 @@ func TestAccessControlCanBeEnabledNodeByNode(t *testing.T) {
 	})
 }
 
-// If the access file has "required: true", the cluster rejects a new node without access control, and
-// the error names the fix. The rule does not apply to existing members or to nodes without a client
-// port.
+// A cluster with an access file rejects a new node without one, and the error names the fix. The rule
+// does not apply to existing members or to nodes without a client port.
 func TestJoinRequiresAccessControl(t *testing.T) {
-	testutil.Slow(t)
+	for name, clientTLS := range map[string]*tls.Config{
+		"no authentication":   nil,
+		"client certificates": {ClientAuth: tls.RequireAndVerifyClientCert},
+		"custom verification": {VerifyConnection: func(tls.ConnectionState) error { return nil }},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			file := readOnlyAccessFile(t, "a")
+			h := startHarness(t, 1, func(c *cluster.Config) { c.AccessFile = file })
+			h.joinWith("n2", func(c *cluster.Config) {
+				c.AccessFile = ""
+				c.TLS = clientTLS
+			})
+			testutil.Receive(t, "n2 to shut down", h.nodes["n2"].Done())
+			if err := h.nodes["n2"].Err(); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "--access-file") {
+				t.Errorf("got %v, want ErrMembership that mentions --access-file", err)
+			}
+			h.awaitLog("rejected a new node without --access-file")
+			h.restartWith("n2", func(c *cluster.Config) { c.AccessFile = file }) // reuses the disk of the rejected attempt
+			h.awaitVoters("n1", "n2")
+			h.joinWith("n3", func(c *cluster.Config) {
+				c.AccessFile = ""
+				c.GRPCAddr = ""
+			})
+			h.awaitVoters("n1", "n2", "n3")
+			h.restartWith("n2", func(c *cluster.Config) { c.AccessFile = "" })
+			testutil.Must(t, h.nodes["n2"].WaitReady(testContext(t)))
+		})
+	}
+}
+
+func TestAccessFileCanAdmitNodesWithoutOne(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		file := readOnlyAccessFile(t, "a")
+		file := writeAccessFile(t, string(readFile(t, readOnlyAccessFile(t, "a")))+"required: false\n")
 		h := startHarness(t, 1, func(c *cluster.Config) { c.AccessFile = file })
-		join := func(id string, change func(*cluster.Config)) {
-			t.Helper()
-			h.prepareJoin(id)
-			h.configure(id, change)
-			h.start(id)
-		}
-		join("n2", func(*cluster.Config) {})
+		h.joinWith("n2", func(c *cluster.Config) { c.AccessFile = "" })
 		h.awaitVoters("n1", "n2")
 		h.awaitLog(`node=n2 lacks=--access-file others=n1`)
-		for _, id := range []string{"n1", "n2"} {
-			h.restartWith(id, func(c *cluster.Config) { c.AccessFile = requiredAccessFile(t, file) })
-		}
-		h.leader()
-		join("n3", func(*cluster.Config) {})
-		testutil.Receive(t, "n3 to shut down", h.nodes["n3"].Done())
-		if err := h.nodes["n3"].Err(); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "--access-file") {
-			t.Errorf("got %v, want ErrMembership that mentions --access-file", err)
-		}
-		h.awaitLog("rejected a new node without --access-file")
-		h.restartWith("n3", func(c *cluster.Config) { c.AccessFile = file }) // reuses the disk of the rejected attempt
-		h.awaitVoters("n1", "n2", "n3")
-		h.restartWith("n3", func(c *cluster.Config) { c.AccessFile = "" }) // allowed, because n3 is now a member
-		join("n4", func(c *cluster.Config) { c.GRPCAddr = "" })
-		h.awaitVoters("n1", "n2", "n3", "n4")
 	})
 }
 
-// requiredAccessFile returns a copy of an access file with "required: true" added.
-func requiredAccessFile(t *testing.T, file string) string {
-	t.Helper()
-	return writeAccessFile(t, string(readFile(t, file))+"required: true\n")
+// joinWith starts a new node that joins the cluster with a changed configuration.
+func (h *harness) joinWith(id string, change func(*cluster.Config)) {
+	h.t.Helper()
+	h.prepareJoin(id)
+	h.configure(id, change)
+	h.start(id)
 }

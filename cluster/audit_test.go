@@ -32,8 +32,7 @@ func TestMembershipChangesAreAudited(t *testing.T) {
 				c.Logger = hclog.NewNullLogger()
 				c.AuditLogger = hclog.New(&hclog.LoggerOptions{Output: audit})
 			})
-			h.prepareJoin("n2")
-			h.start("n2")
+			h.joinWith("n2", func(c *cluster.Config) { c.AccessFile = file })
 			h.awaitVoters("n1", "n2")
 			if file == "" {
 				h.remove("n2")

@@ -101,7 +101,7 @@ func TestStatusWarnsAboutNodeWithoutAccessControl(t *testing.T) {
 	dir := dataDir(t)
 	addrs := []string{loopback.FreeAddr(), loopback.FreeAddr(), loopback.FreeAddr()}
 	file := filepath.Join(dir, "access.yaml")
-	must(t, writeWhole(file, []byte(accessRules), 0o600))
+	must(t, writeWhole(file, []byte(accessRules+"required: false\n"), 0o600))
 	start(t, "serve", "--id", "n1", "--data-dir", filepath.Join(dir, "n1"), "--raft-addr", addrs[0], "--grpc-addr", "127.0.0.1:0", "--peers", "n1="+addrs[0], "--access-file", file).waitForStdout("node n1 is ready")
 	second := []string{"serve", "--id", "n2", "--data-dir", filepath.Join(dir, "n2"), "--raft-addr", addrs[1], "--grpc-addr", addrs[2], "--join", addrs[0]}
 	start(t, second...).waitForStdout("node n2 is ready")
@@ -118,7 +118,7 @@ func TestJoinFailsWithoutRequiredAccessFile(t *testing.T) {
 	dir := dataDir(t)
 	addrs := []string{loopback.FreeAddr(), loopback.FreeAddr()}
 	file := filepath.Join(dir, "access.yaml")
-	must(t, writeWhole(file, []byte(accessRules+"required: true\n"), 0o600))
+	must(t, writeWhole(file, []byte(accessRules), 0o600))
 	start(t, "serve", "--id", "n1", "--data-dir", filepath.Join(dir, "n1"), "--raft-addr", addrs[0], "--grpc-addr", "127.0.0.1:0", "--peers", "n1="+addrs[0], "--access-file", file).waitForStdout("node n1 is ready")
 	r := semanode(t, "serve", "--id", "n2", "--data-dir", filepath.Join(dir, "n2"), "--raft-addr", addrs[1], "--grpc-addr", "127.0.0.1:0", "--join", addrs[0])
 	if r.code != exitFailed || !strings.Contains(r.stderr, "Start it with --access-file") {
