@@ -85,7 +85,7 @@ class Usage:
     failed_waits: int = field(default=0, kw_only=True)
     """In a ranking, the waits that timed out or were canceled. `waited` includes them."""
     waiting: int = field(default=0, kw_only=True)
-    """In a ranking, the waits in progress. `waited` includes them."""
+    """In a ranking, the waits that are in progress, or were granted after the period. `waited` includes them."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -83,6 +83,23 @@ async def test_rank_orders_names_by_their_totals(client: semanode.Client, name: 
     assert (busy.name, busy.locks, busy.expired) == (name + "/busy", 2, 0) and busy.waited and busy.held
 
 
+async def test_rank_counts_only_the_time_within_the_period(client: semanode.Client, name: str) -> None:
+    async def wait() -> None:
+        async with client.lock(name):
+            pass
+
+    period = timedelta(milliseconds=1)
+    async with client.lock(name):
+        waiter = asyncio.create_task(wait())
+        while (await client.rank(name)).names[0].waited < 5 * period:
+            await asyncio.sleep(0.01)
+    await waiter
+    second, _first = (await client.history(name)).records
+    until = second.granted_at - 2 * period
+    (usage,) = (await client.rank(name, since=until - period, until=until)).names
+    assert (usage.locks, usage.held, usage.waiting, usage.waited) == (1, period, 1, period)
+
+
 async def test_history_explains_a_skipped_job_and_failed_waits(client: semanode.Client, name: str) -> None:
     async with client.lock(name, at_least=3600):
         pass

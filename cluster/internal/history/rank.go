@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/semanode/sema"
@@ -65,9 +66,9 @@ func (r *ranking) prune(table map[string]*sema.Usage) {
 	}
 }
 
-// Rank returns the names with the highest totals among the locks that match q. A multi-lock counts for each of
-// its names, but a wait without a grant counts only for the name that blocked it. A summary counts in full if its
-// period overlaps that of q. within is as for History.
+// Rank returns the names with the highest totals among the locks that match q. Only the time within the period of q
+// counts. A multi-lock counts for each of its names, but a wait without a grant counts only for the name that blocked
+// it. within is as for History.
 func (r *Recorder) Rank(ctx context.Context, q sema.HistoryQuery, within []string, by sema.RankBy) (sema.Ranking, error) {
 	rd, err := r.startQuery(ctx)
 	if err != nil {
@@ -75,10 +76,17 @@ func (r *Recorder) Rank(ctx context.Context, q sema.HistoryQuery, within []strin
 	}
 	defer rd.endQuery()
 	f := newFilter(q, within)
+	until := f.until
+	f.until = math.MaxInt64 // a wait in the period is recorded with its lock, which may have been granted at any later time
 	totals := &ranking{by: by, names: map[string]*sema.Usage{}, prefixes: map[string]*sema.Usage{}}
 	blocks := rd.selectBlocks(f) // before the machine is read, so that no lock counts twice
 	now := r.cfg.Now().UnixNano()
-	addLive := func(l *fsm.Lock) { addTotal(totals, totals.names, l.Part.Name, usageOf(l)) }
+	period := newPeriod(f.since, until, now)
+	addLive := func(l *fsm.Lock) {
+		if usage, counts := period.usageOfLock(l); counts {
+			addTotal(totals, totals.names, l.Part.Name, usage)
+		}
+	}
 	if f.eachLive(ctx, r.cfg.Machine, now, addLive) != nil || r.cfg.Machine.Waits(ctx, f.ifMatches(now, addLive)) != nil {
 		return sema.Ranking{}, apierror.FromContext(ctx)
 	}
@@ -86,22 +94,23 @@ func (r *Recorder) Rank(ctx context.Context, q sema.HistoryQuery, within []strin
 		if !f.matchesRecord(rec) {
 			return
 		}
-		usage := usageOf(&fsm.Lock{Token: rec.token, Granted: rec.granted, Ended: rec.ended, Waited: rec.waited, End: rec.end})
+		usage, counts := period.usageOfLock(&fsm.Lock{Token: rec.token, Granted: rec.granted, Ended: rec.ended, Waited: rec.waited, End: rec.end})
 		for _, p := range rec.parts {
-			if matchesName(f, p.name) {
+			if counts && matchesName(f, p.name) {
 				addTotal(totals, totals.names, p.name, usage)
 			}
 		}
 	}
 	onSummary := func(s *summary) {
+		usage, counts := period.usageOfSummary(s)
 		switch {
-		case !f.matchesSummary(s):
+		case !counts, !f.matchesSummary(s):
 		case !matchesName(f, s.Name), s.Prefix && f.exact, f.token != 0, f.owner != "" && (s.moreOwners || len(s.owners) > 1):
 			totals.approximate = true // an unknown part of the summary matches
 		case s.Prefix:
-			addTotal(totals, totals.prefixes, s.Name, s.Usage)
+			addTotal(totals, totals.prefixes, s.Name, usage)
 		default:
-			addTotal(totals, totals.names, s.Name, s.Usage)
+			addTotal(totals, totals.names, s.Name, usage)
 		}
 	}
 	for _, b := range blocks {

@@ -165,7 +165,7 @@ class Memory:
         return History(tuple(records[:limit]), (), next_after, node="n1", gaps=self._state.gaps)
 
     async def rank(self, query: Query, by: RankBy, limit: int) -> Ranking:
-        totals = _memory_reports.rank(self._state.records(), query, by)
+        totals = _memory_reports.rank(self._state.records(), query, by, self._state.now())
         return Ranking(tuple(totals[:limit]), node="n1", gaps=self._state.gaps)
 
     async def deadlocks(self, prefix: str) -> tuple[Deadlock, ...]:

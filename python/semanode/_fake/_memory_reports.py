@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from datetime import datetime, timedelta
 from operator import attrgetter
 
@@ -62,14 +63,37 @@ def matching_names(record: HistoryRecord, query: Query) -> list[str]:
     return [name for name in names if name.startswith(query.prefix)]
 
 
-def rank(records: Iterable[HistoryRecord], query: Query, by: RankBy) -> list[Usage]:
-    """Return the totals of each name, highest first."""
+def rank(records: Iterable[HistoryRecord], query: Query, by: RankBy, now: datetime) -> list[Usage]:
+    """Return the totals of each name within the query's period, highest first."""
     by_name: dict[str, list[HistoryRecord]] = {}
     for record in records:
+        if query.until and record.token and record.granted_at > query.until:
+            record = _wait_before_grant(record)
         for name in matching_names(record, query):
-            by_name.setdefault(name, []).append(record)
+            by_name.setdefault(name, []).append(_clip(record, query, now))
     totals = [_total(name, by_name[name]) for name in sorted(by_name)]
     return sorted(totals, key=attrgetter(by), reverse=True)
+
+
+def _wait_before_grant(record: HistoryRecord) -> HistoryRecord:
+    """Describe the wait of a lock as if it were still in progress."""
+    waited = record.waited or timedelta()
+    return HistoryRecord(record.parts, 0, record.owner, record.granted_at - waited, waited, EndCause.HELD, waited)
+
+
+def _clip(record: HistoryRecord, query: Query, now: datetime) -> HistoryRecord:
+    """Reduce a record's durations to their parts within the query's period, unless that is an instant."""
+    if query.since and query.since >= min(query.until or now, now):
+        return record
+
+    def overlap(end: datetime, length: timedelta) -> timedelta:
+        start = end - length
+        return max(min(end, query.until or end) - max(start, query.since or start), timedelta())
+
+    ended_at = record.granted_at + record.duration
+    wait_ended_at = record.granted_at if record.token else ended_at
+    waited = overlap(wait_ended_at, record.waited or timedelta())
+    return replace(record, duration=overlap(ended_at, record.duration), waited=waited)
 
 
 def _total(name: str, records: list[HistoryRecord]) -> Usage:
