@@ -97,8 +97,7 @@ func TestAlertRecipeDetectsMissingAndExpiredHolders(t *testing.T) {
 		must(t, err)
 		testutil.Until(t, name+" has expired", func() bool { return r.locks.get(name).Expired })
 		r.expectAlert(name+" has expired", true)
-		// The simpler checks that the page warns of still succeed.
-		sh.run("get", name).mustSucceed(t)
+		sh.run("get", name).mustFail(t, exitBusy)
 		expectContains(t, sh.run("list", name).mustSucceed(t), name)
 
 		_, err = r.locks.AcquireWait(testContext(t), name, "successor", time.Hour, nil)

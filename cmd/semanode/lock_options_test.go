@@ -89,6 +89,25 @@ func TestMinimumHoldTimeBlocksNextRun(t *testing.T) {
 	l.lock("report", once, "echo ran").want(exitOK, "ran\n")
 }
 
+func TestGetFailsOnlyIfAllHoldersHaveExpired(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
+	sh := shell{t, l.endpoints}
+	sh.run("acquire", "mixed", "--owner", "crashed", "--ttl", "100ms", "--shared").mustSucceed(t)
+	sh.run("acquire", "mixed", "--owner", "alive", "--ttl", "1h", "--shared").mustSucceed(t)
+	sh.run("acquire", "dead", "--owner", "crashed", "--ttl", "100ms").mustSucceed(t)
+	sh.run("watch", "dead", "--until-free").mustSucceed(t)
+	for _, flags := range [][]string{nil, {"--holders", "0"}, {"--holders", "1", "-o", "json"}, {"--stale"}} {
+		sh.run(append([]string{"get", "mixed"}, flags...)...).mustSucceed(t)
+		dead := sh.run(append([]string{"get", "dead"}, flags...)...)
+		expectContains(t, dead.mustFail(t, exitBusy), `"dead" has expired`)
+		expectContains(t, dead.stdout, "crashed", "expired")
+	}
+	if _, got := sh.json("get", "mixed", "--holders", "0"); got["holders"] != nil {
+		t.Errorf("get --holders 0 printed %v", got)
+	}
+}
+
 func TestCommandsShowExpiryAndPermitsInUse(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
@@ -108,7 +127,7 @@ func TestCommandsShowExpiryAndPermitsInUse(t *testing.T) {
 	if all := list["semaphores"].([]any); all[0].(map[string]any)["expired"] != true || all[1].(map[string]any)["permitsInUse"] != 3.0 {
 		t.Errorf("list printed %v", list)
 	}
-	expectContains(t, sh.run("get", "old/mutex").mustSucceed(t), "expired, not yet reclaimed")
+	expectContains(t, sh.run("get", "old/mutex").stdout, "expired, not yet reclaimed")
 	expectContains(t, sh.run("get", "old/pool").mustSucceed(t), " 3 of 4 permits\n", "slots 0,1, until 20", "slot 2, expired at 20")
 	table := sh.run("list", "old/").mustSucceed(t)
 	if !regexp.MustCompile(`SLOTS +USED +STATE\nold/mutex .* - +expired\nold/pool .* 3 of 4 +-\n  and +dead .* - +expired\n$`).MatchString(table) {
