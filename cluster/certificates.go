@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // certificateCheck caches the certificate warnings, so that status requests do not each verify signatures.
@@ -44,7 +45,7 @@ func (n *Node) certificateWarnings() (warnings []string) {
 	}
 	peer, client, untrusted := n.certificateChains()
 	if untrusted {
-		warnings = append(warnings, fmt.Sprintf("--peer-tls-ca does not verify this node's certificate %q, so nodes with "+
+		warnings = append(warnings, fmt.Sprintf(wire.UntrustedCertificateWarning+" %q, so nodes with "+
 			"that file cannot reconnect to it: add its CA %q to the file, or renew the certificate", peer[0].Subject, peer[0].Issuer))
 	}
 	for _, cert := range slices.Concat(peer, client) {
@@ -63,7 +64,7 @@ func (n *Node) tlsFileWarnings() []string {
 	if rejected == nil || !rejected() {
 		return nil
 	}
-	return []string{"TLS files rejected, so the previous certificates still apply, and the node would not restart: " +
+	return []string{wire.TLSFilesWarning + ", so the previous certificates still apply, and the node would not restart: " +
 		"correct the error that its log shows"}
 }
 
@@ -78,7 +79,7 @@ func expiryWarning(cert *x509.Certificate) string {
 	}
 	switch left := time.Until(cert.NotAfter); {
 	case left < 0:
-		return fmt.Sprintf("the %s %q expired at %s, so new connections fail: %s", kind, cert.Subject, date, fix)
+		return fmt.Sprintf("the %s %q expired at %s, %s: %s", kind, cert.Subject, date, wire.ExpiredCertificateWarning, fix)
 	case left < min(14*24*time.Hour, cert.NotAfter.Sub(cert.NotBefore)/5):
 		return fmt.Sprintf("the %s %q expires at %s: %s", kind, cert.Subject, date, fix)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // Heartbeats alone keep a leader in office, so it can lead without committing, for example if its link drops large
@@ -70,6 +71,6 @@ func (n *Node) commitStallWarnings() []string {
 	if !n.commitStalled.Load() {
 		return nil
 	}
-	return []string{"the leader cannot commit, because no majority stores its entries: " +
+	return []string{wire.CommitStallWarning + ", because no majority stores its entries: " +
 		"unless a follower is still catching up, check whether the network drops large packets (MTU), and check the nodes' disks"}
 }

@@ -263,7 +263,7 @@ func TestCertKeepRenewsExpiredCertificateOfSameRole(t *testing.T) {
 
 const tlsFilesRejected = "TLS files rejected"
 
-// The warning covers every file of both ports, and does not change the exit code.
+// The warning covers every file of both ports, and fails only --fault-tolerant.
 func TestStatusWarnsWhileTLSFilesAreRejected(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
@@ -316,5 +316,14 @@ func TestStatusWarnsWhileTLSFilesAreRejected(t *testing.T) {
 	}
 	testutil.Until(t, "the cluster tolerates a fault", func() bool { return status("--fault-tolerant").code == exitOK })
 	replace("peer.pem", "damaged", "failed to reload TLS files")
-	wantWarnings(1, status("--fault-tolerant"))
+	const unusable = "cannot lose a voter: unusable TLS files"
+	testutil.Until(t, "the check blames the files", func() bool {
+		r := status("--fault-tolerant", "--rpc-timeout", responseTime.String())
+		return r.code == exitFailed && strings.Contains(r.stderr, unusable)
+	})
+	script, err := os.ReadFile("../../deploy/kubernetes/check-upgrade")
+	must(t, err)
+	expectContains(t, string(script), unusable) // the script must not block an upgrade that repairs the files
+	replace("peer.pem", d.read("peer.pem"), "TLS files are valid again")
+	status("--fault-tolerant").mustSucceed(t)
 }

@@ -1,5 +1,10 @@
 package wire
 
-// DiskStallWarning begins the status warning of a node whose disk is stalled. Nodes and CLIs of other releases match
-// this text, so it must never change.
-const DiskStallWarning = "the disk is not responding"
+// These are parts of status warnings. Nodes and CLIs of other releases match them, so they must never change.
+const (
+	DiskStallWarning            = "the disk is not responding"
+	CommitStallWarning          = "the leader cannot commit"
+	TLSFilesWarning             = "TLS files rejected"
+	UntrustedCertificateWarning = "--peer-tls-ca does not verify this node's certificate"
+	ExpiredCertificateWarning   = "so new connections fail"
+)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/accessmode"
 	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/wire"
 )
@@ -90,9 +89,7 @@ func (s Sample) members(leader sema.NodeStatus, committed uint64) (Members, erro
 			if members[i].Problem == "" {
 				members[i].Problem = problem(n, view.Endpoint, leader.Term, committed)
 			}
-			if strings.Contains(n.Warnings, accessmode.FileRejected) {
-				members[i].AccessFileRejected = true
-			}
+			members[i].warnings += n.Warnings + "\n"
 		}
 	}
 	return members, nil

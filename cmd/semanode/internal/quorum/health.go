@@ -8,6 +8,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/semanode/sema/internal/accessmode"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // A Member is a member of the cluster.
@@ -16,8 +19,7 @@ type Member struct {
 	Voter   bool
 	Problem string // why the cluster cannot rely on the member; empty if it is healthy
 
-	// AccessFileRejected means that the member would not restart. It is not a Problem, because the member still votes.
-	AccessFileRejected bool
+	warnings string // from all views
 }
 
 // Members lists the members of a cluster that has a leader, sorted by ID.
@@ -63,8 +65,8 @@ func (ms Members) Problems() string {
 	return strings.Join(texts, "; ")
 }
 
-// FaultTolerant returns an error unless a majority of the voters is still healthy after the loss of any one, and every
-// voter could start again.
+// FaultTolerant returns an error unless the leader commits, a majority of the voters is still healthy after the loss of
+// any one, and every voter could start again.
 func FaultTolerant(ms Members) error {
 	const instead = `add nodes until there are three, or accept a short outage; see "Clusters of one or two nodes" in docs/operating/upgrading.md`
 	switch len(ms) {
@@ -73,24 +75,37 @@ func FaultTolerant(ms Members) error {
 	case 2:
 		return Permanent(errors.New("it has only two nodes, and a majority needs both: " + instead))
 	}
+	if leader := ms.votersWarning(wire.CommitStallWarning); leader != "" {
+		return fmt.Errorf("the leader %s cannot commit: check the network's MTU and the nodes' disks, "+
+			"and stop %[1]s if only its link is faulty", leader)
+	}
 	voters, healthy := ms.Count()
 	if healthy > Majority(voters) {
-		return ms.checkAccessFiles()
+		return ms.checkFiles()
 	}
 	return fmt.Errorf("%d of %d voters are healthy, and a majority needs %d: %s", healthy, voters, Majority(voters), ms.Problems())
 }
 
-// checkAccessFiles returns an error if a voter has rejected its access file. deploy/kubernetes/check-upgrade matches the
-// error's text and proceeds, so this must be the last check.
-func (ms Members) checkAccessFiles() error {
+// checkFiles returns an error if a voter works only until its next restart. deploy/kubernetes/check-upgrade matches the
+// errors' text and proceeds, so this must be the last check.
+func (ms Members) checkFiles() error {
+	if ids := ms.votersWarning(accessmode.FileRejected); ids != "" {
+		return fmt.Errorf("a rejected access file would keep %s from restarting: correct the file first", ids)
+	}
+	if ids := ms.votersWarning(wire.TLSFilesWarning, wire.UntrustedCertificateWarning, wire.ExpiredCertificateWarning); ids != "" {
+		return fmt.Errorf("unusable TLS files would keep %s from serving after a restart: correct the files first", ids)
+	}
+	return nil
+}
+
+// votersWarning lists the IDs of the voters whose warnings contain any of the texts.
+func (ms Members) votersWarning(texts ...string) string {
 	var ids []string
 	for _, m := range ms {
-		if m.Voter && m.AccessFileRejected {
+		warns := func(text string) bool { return strings.Contains(m.warnings, text) }
+		if m.Voter && slices.ContainsFunc(texts, warns) {
 			ids = append(ids, m.ID)
 		}
 	}
-	if len(ids) == 0 {
-		return nil
-	}
-	return fmt.Errorf("a rejected access file would keep %s from restarting: correct the file first", strings.Join(ids, ", "))
+	return strings.Join(ids, ", ")
 }

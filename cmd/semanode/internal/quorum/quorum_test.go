@@ -131,6 +131,31 @@ func TestFaultTolerant(t *testing.T) {
 	}
 }
 
+// The warnings are written out in full, because nodes of other releases send these texts.
+func TestFaultTolerantReadsWarnings(t *testing.T) {
+	const unusable = "unusable TLS files would keep n3 from serving after a restart"
+	for warning, want := range map[string]string{
+		"TLS files rejected, so the previous certificates still apply":                          unusable,
+		`--peer-tls-ca does not verify this node's certificate "CN=n3"`:                         unusable,
+		`the certificate "CN=n3" expired at 2000-01-01T00:00:00Z, so new connections fail`:      unusable,
+		`the CA certificate "CN=sema" expired at 2000-01-01T00:00:00Z, so new connections fail`: unusable,
+		`the certificate "CN=n3" expires at 2000-01-02T00:00:00Z: renew it`:                     "",
+	} {
+		warns := func(n *node) { n.Warnings = warning }
+		_, problem := await(t, func(time.Duration) Sample { return sampleOf(view(3), view(3, warns)) })
+		expectProblem(t, problem, want)
+	}
+}
+
+// check-upgrade proceeds after an error about files, so such an error must not hide another.
+func TestCommitStallFailsCheckBeforeUnusableFiles(t *testing.T) {
+	stalled := func(n *node) {
+		n.Warnings = "TLS files rejected\nthe leader cannot commit, because no majority stores its entries"
+	}
+	_, problem := await(t, func(time.Duration) Sample { return sampleOf(view(3, up, up, stalled)) })
+	expectProblem(t, problem, "the leader n1 cannot commit")
+}
+
 // Under load, followers are thousands of entries behind in every sample.
 func TestLagIsMeasuredInTime(t *testing.T) {
 	for lag, want := range map[time.Duration]string{
