@@ -5,20 +5,17 @@ import (
 	"encoding/binary"
 	"fmt"
 	"strconv"
-	"strings"
-	"unicode/utf8"
 
 	"github.com/semanode/sema"
 )
 
-// validateAttempt checks a caller's idempotency key. It rejects keys that different callers could share
-// by accident: the empty string, which comes from an unset shell variable, and text in which the JSON
-// decoder has replaced invalid characters.
+// validateAttempt checks a caller's idempotency key. It rejects the empty string, which comes from an unset shell
+// variable, because different callers would share it.
 func validateAttempt(text string) error {
-	if text != "" && !strings.ContainsRune(text, utf8.RuneError) {
-		return nil
+	if text == "" {
+		return &sema.InvalidError{Field: "attempt", Limit: "a unique UTF-8 string, such as a random one, or omit the field"}
 	}
-	return &sema.InvalidError{Field: "attempt", Value: text, Limit: "a unique UTF-8 string, such as a random one, or omit the field"}
+	return validateLength("attempt", text)
 }
 
 // namedAttempt derives an attempt from an idempotency key. Every node must derive the same one, so this
@@ -58,8 +55,11 @@ type clientAttempt struct {
 func (c clientAttempt) given() bool { return c.client != "" || c.lowestOpen != 0 }
 
 func (c clientAttempt) toTransport() (a sema.Attempt, err error) {
-	if c.client == "" || strings.ContainsRune(c.client, utf8.RuneError) {
-		return a, &sema.InvalidError{Field: "client", Value: c.client, Limit: "a unique, random UTF-8 string"}
+	if c.client == "" {
+		return a, &sema.InvalidError{Field: "client", Limit: "a unique, random UTF-8 string"}
+	}
+	if err := validateLength("client", c.client); err != nil {
+		return a, err
 	}
 	text := ""
 	if c.attempt != nil {
@@ -68,7 +68,7 @@ func (c clientAttempt) toTransport() (a sema.Attempt, err error) {
 	number, err := strconv.ParseUint(text, 10, 64)
 	switch {
 	case err != nil || number == 0:
-		return a, &sema.InvalidError{Field: "attempt", Value: text, Limit: `a quoted number starting at "1" when "client" is set`}
+		return a, &sema.InvalidError{Field: "attempt", Value: shortened(text), Limit: `a quoted number starting at "1" when "client" is set`}
 	case c.lowestOpen == 0 || c.lowestOpen > number || number-c.lowestOpen >= sema.MaxOpenAttempts:
 		return a, &sema.InvalidError{Field: "lowestOpen", Value: strconv.FormatUint(c.lowestOpen, 10),
 			Limit: fmt.Sprintf("the lowest attempt that still awaits a response: this one or one of the previous %d",

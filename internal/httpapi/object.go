@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"iter"
+	"strconv"
+	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -74,6 +76,42 @@ func plainString(value []byte) (text []byte, ok bool) {
 		return nil, false
 	}
 	return value[1 : len(value)-1], true
+}
+
+// hasUnpairedSurrogate reports whether a valid JSON value is a string with the escape of half a surrogate pair. Package
+// json would decode each one as U+FFFD, and so map different lock names to the same one.
+func hasUnpairedSurrogate(value []byte) bool {
+	if value[0] != '"' {
+		return false
+	}
+	for rest := value; ; {
+		at := bytes.IndexByte(rest, '\\')
+		if at < 0 {
+			return false
+		}
+		var first, second rune
+		first, rest = cutEscape(rest[at:])
+		if !utf16.IsSurrogate(first) {
+			continue
+		}
+		second, rest = cutEscape(rest)
+		if utf16.DecodeRune(first, second) == utf8.RuneError {
+			return true
+		}
+	}
+}
+
+// cutEscape splits the remainder of a valid string after its first escape, and returns the code unit of a \u escape.
+// The unit is 0 for any other escape, and if data does not start with one.
+func cutEscape(data []byte) (unit rune, rest []byte) {
+	switch {
+	case data[0] != '\\':
+		return 0, data
+	case data[1] != 'u':
+		return 0, data[2:]
+	}
+	number, _ := strconv.ParseUint(string(data[2:6]), 16, 16) // cannot fail for a valid string
+	return rune(number), data[6:]
 }
 
 func unquote(quoted []byte) []byte {
