@@ -22,7 +22,7 @@ import (
 
 // Limits of an access file.
 const (
-	MaxFileBytes     = 1 << 20
+	MaxFileBytes     = textfile.MaxBytes
 	MaxIdentities    = 4096
 	MaxIdentityBytes = identity.MaxNameBytes // length of an identity's name, which is stored in log entries
 	MaxPrefixes      = identity.MaxPrefixes  // per identity and permission; they are sent with each List

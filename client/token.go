@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"strings"
 	"sync"
@@ -26,8 +25,6 @@ import (
 const (
 	// tokenCacheTime is the minimum time between two reads of a token file.
 	tokenCacheTime = time.Second
-	// maxTokenFile limits how many bytes of a token file are read.
-	maxTokenFile = 4096
 	// tokenGrace is how long the previous token is used while the file has no valid token.
 	tokenGrace = 10 * time.Second
 )
@@ -78,7 +75,7 @@ func readToken(path workdir.File) (string, error) {
 		return "", fmt.Errorf("token file: %w", secret.FileError(err))
 	}
 	defer file.Close()
-	data, err := io.ReadAll(io.LimitReader(file, maxTokenFile))
+	data, err := textfile.Read(file)
 	if err != nil {
 		return "", fmt.Errorf("token file: %w", err)
 	}

@@ -48,6 +48,9 @@ type RestoreConfig struct {
 // Validate checks the configuration and returns all errors, joined. Each is a [sema.InvalidError].
 func (c RestoreConfig) Validate() error {
 	errs := []error{member.ValidateID("id", c.ID)}
+	if c.ClusterName != nil {
+		errs = append(errs, validateClusterName(*c.ClusterName))
+	}
 	if c.DataDir == "" {
 		errs = append(errs, member.Invalid("data-dir", "", "a directory"))
 	}

@@ -109,7 +109,8 @@ func TestFilesAreWatched(t *testing.T) {
 			t.Error("the renewed certificate is not used")
 		}
 
-		for name, bad := range map[string][]byte{"empty": {}, "half": next.Cert[:len(next.Cert)/2], "something else": []byte("hello")} {
+		for name, bad := range map[string][]byte{"empty": {}, "half": next.Cert[:len(next.Cert)/2], "something else": []byte("hello"),
+			"too large": append(bytes.Repeat([]byte("\n"), 1<<20), next.Cert...)} {
 			pkitest.Write(t, dir.path("cert.pem"), bad)
 			want(name, "failed to reload", 1)
 			if files.Reload() == nil {

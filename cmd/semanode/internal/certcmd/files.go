@@ -22,8 +22,8 @@ import (
 
 // authority loads the CA that signs. With --with-ca, the copy in the output directory must already trust it.
 func (f *certFlags) authority() (*pki.Authority, error) {
-	certPEM, certErr := os.ReadFile(f.ca)
-	keyPEM, keyErr := os.ReadFile(f.caKey)
+	certPEM, certErr := textfile.ReadFile(f.ca)
+	keyPEM, keyErr := textfile.ReadFile(f.caKey)
 	if err := errors.Join(certErr, keyErr); err != nil {
 		return nil, err
 	}
@@ -80,14 +80,14 @@ func (f *certFlags) paths(name string) (cert, key string) {
 // different file, such as a bundle of two CAs.
 func (f *certFlags) copyCA(cmd *cobra.Command) error {
 	path, _ := f.paths(caName)
-	old, err := os.ReadFile(path)
+	old, err := textfile.ReadFile(path)
 	switch {
 	case err == nil && f.keep && !f.force:
 		return printPaths(cmd, path)
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
-	ca, readErr := os.ReadFile(f.ca)
+	ca, readErr := textfile.ReadFile(f.ca)
 	switch {
 	case readErr != nil:
 		return fmt.Errorf("cannot load the CA (create one with \"semanode cert ca\"): %w", readErr)

@@ -15,6 +15,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/text/textfile"
 )
 
 // isCurrent reports whether an existing certificate can be kept. It must be renewed if it does not fit the request, is
@@ -22,7 +23,7 @@ import (
 // is an error. If renewal is impossible, a certificate that fits is kept, with a warning, until it expires.
 func (f *certFlags) isCurrent(cmd *cobra.Command, r pki.Request) (bool, error) {
 	path, key := f.paths(r.Name)
-	pair, err := tls.LoadX509KeyPair(path, key)
+	pair, err := loadKeyPair(path, key)
 	if err != nil {
 		return false, exit.Usagef("cannot load %s with key %s: %w; use --force to overwrite them", path, key, err)
 	}
@@ -30,9 +31,13 @@ func (f *certFlags) isCurrent(cmd *cobra.Command, r pki.Request) (bool, error) {
 	issuedBy := func(ca *x509.Certificate) bool {
 		return bytes.Equal(cert.RawIssuer, ca.RawSubject) && cert.CheckSignatureFrom(ca) == nil
 	}
-	if bundle, err := readCertificates(f.ca); !unreadable(err) && !slices.ContainsFunc(bundle, issuedBy) {
+	bundle, err := readCertificates(f.ca)
+	switch {
+	case errors.Is(err, textfile.ErrTooLarge):
+		return false, err
+	case !unreadable(err) && !slices.ContainsFunc(bundle, issuedBy):
 		return false, exit.Usagef("%s was not issued by the CA in %s: use --force to overwrite it", path, f.ca)
-	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return false, err
 	}
 	left := time.Until(cert.NotAfter)
@@ -50,6 +55,15 @@ func (f *certFlags) isCurrent(cmd *cobra.Command, r pki.Request) (bool, error) {
 			path, output.Time(cert.NotAfter), err)
 	}
 	return true, nil
+}
+
+func loadKeyPair(cert, key string) (tls.Certificate, error) {
+	certPEM, certErr := textfile.ReadFile(cert)
+	keyPEM, keyErr := textfile.ReadFile(key)
+	if err := errors.Join(certErr, keyErr); err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(textfile.Plain(certPEM), textfile.Plain(keyPEM))
 }
 
 // promotesToNode reports whether r would replace the certificate of a client or a gateway with that of a node.

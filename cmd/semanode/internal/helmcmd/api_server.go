@@ -12,11 +12,11 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
+	"github.com/semanode/sema/internal/text/textfile"
 	"github.com/semanode/sema/internal/wakeup"
 )
 
@@ -107,7 +107,7 @@ type account struct {
 func readAccount(dir string) (account, error) {
 	files := map[string]string{}
 	for _, name := range []string{"namespace", "token", "ca.crt"} {
-		text, err := os.ReadFile(filepath.Join(dir, name))
+		text, err := textfile.ReadFile(filepath.Join(dir, name))
 		if err != nil {
 			return account{}, err
 		}

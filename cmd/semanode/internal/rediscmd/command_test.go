@@ -76,7 +76,7 @@ func TestReadPassword(t *testing.T) {
 	longest := strings.Repeat("x", redis.MaxPasswordBytes)
 	for content, want := range map[string]string{
 		"a b\r\n": "a b", longest + "\n": longest,
-		"": "", " \n": "", "a\nb": "", longest + "x": "", "a" + strings.Repeat(" ", maxPasswordFile) + "b": "",
+		"": "", " \n": "", "a\nb": "", longest + "x": "", "a" + strings.Repeat(" ", 1<<20): "",
 	} {
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
@@ -20,8 +19,8 @@ import (
 // ConfigFlag is the name of the flag that selects a config file.
 const ConfigFlag = "config"
 
-// maxConfigBytes limits the size of a config file. Real files have a few kilobytes.
-const maxConfigBytes = 1 << 20
+// maxValueBytes limits the value of one setting in a config file, because later errors repeat paths and addresses.
+const maxValueBytes = 8 << 10
 
 type entry struct {
 	key, value string
@@ -41,27 +40,10 @@ func FileKeys(flags *pflag.FlagSet) (keys []string) {
 	return keys
 }
 
-// readConfig returns the content of a config file, or an error if it is too large.
-func readConfig(path string) ([]byte, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, fmt.Errorf("cannot read the config file: %w", err)
-	}
-	defer file.Close()
-	data, err := io.ReadAll(io.LimitReader(file, maxConfigBytes+1))
-	if err != nil {
-		return nil, fmt.Errorf("cannot read the config file: %w", err)
-	}
-	if len(data) > maxConfigBytes {
-		return nil, fmt.Errorf("%s is too large for a config file: the limit is %d bytes", path, maxConfigBytes)
-	}
-	return data, nil
-}
-
 // parseConfig parses a config file, which is YAML with one mapping. Its keys are flag names, and its
 // values are what the flags accept. A list flag also accepts a sequence, and a flag for pairs a
 // mapping. Aliases, tags and further documents are not needed and are rejected. It returns the valid
-// entries and all errors, joined, each with its path and line.
+// entries and the errors, joined, each with its path and line. It stops after [maxErrors].
 func parseConfig(path string, data []byte, flags *pflag.FlagSet) ([]entry, error) {
 	root, err := parseYAML(path, data)
 	if root == nil {
@@ -74,7 +56,7 @@ func parseConfig(path string, data []byte, flags *pflag.FlagSet) ([]entry, error
 	addError := func(line int, format string, args ...any) {
 		errs = append(errs, fmt.Errorf("%s:%d: %w", path, line, fmt.Errorf(format, args...)))
 	}
-	for i := 0; i+1 < len(root.Content); i += 2 {
+	for i := 0; i+1 < len(root.Content) && len(errs) <= maxErrors; i += 2 {
 		key, value := root.Content[i], root.Content[i+1]
 		name := key.Value
 		switch {
@@ -87,6 +69,9 @@ func parseConfig(path string, data []byte, flags *pflag.FlagSet) ([]entry, error
 		default:
 			seen[name] = key.Line
 			text, err := flagText(value, flags.Lookup(name))
+			if len(text) > maxValueBytes {
+				err = fmt.Errorf("the value has %d bytes: the limit is %d", len(text), maxValueBytes)
+			}
 			if err != nil {
 				addError(value.Line, "invalid %s: %w", name, err)
 				continue
@@ -94,7 +79,7 @@ func parseConfig(path string, data []byte, flags *pflag.FlagSet) ([]entry, error
 			entries = append(entries, entry{name, text, key.Line})
 		}
 	}
-	return entries, errors.Join(errs...)
+	return entries, errors.Join(firstErrors(errs)...)
 }
 
 // parseYAML returns the top-level mapping, or nil if the file is empty.

@@ -21,6 +21,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/internal/text/secret"
+	"github.com/semanode/sema/internal/text/textfile"
 )
 
 // Sources of a setting, besides variables and files.
@@ -92,9 +93,9 @@ func (s *Sources) loadFile(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
-	data, err := readConfig(path)
+	data, err := textfile.ReadFile(path)
 	if err != nil {
-		return err
+		return fmt.Errorf("cannot read the config file: %w", err)
 	}
 	entries, err := parseConfig(path, data, serve.Flags())
 	errs := []error{err}
@@ -155,6 +156,17 @@ func (s *Sources) InFile(flag string) bool {
 	return !slices.Contains([]string{FromFlag, FromDefault, "$" + EnvName(flag)}, s.Source(flag))
 }
 
+// maxErrors limits the errors that are reported at once, in case a file belongs to another program.
+const maxErrors = 50
+
+// firstErrors replaces the errors after the first [maxErrors] with a note.
+func firstErrors(errs []error) []error {
+	if len(errs) <= maxErrors {
+		return errs
+	}
+	return append(slices.Clone(errs[:maxErrors]), fmt.Errorf("too many errors: only the first %d are shown", maxErrors))
+}
+
 // Locate prefixes each validation error in err with the source of the value, if that is a variable or a
 // file.
 func (s *Sources) Locate(err error) error {
@@ -163,6 +175,7 @@ func (s *Sources) Locate(err error) error {
 		if again := errors.Join(parts...); again == nil || again.Error() != err.Error() {
 			return err // not a plain errors.Join, so splitting it would lose text
 		}
+		parts = firstErrors(parts)
 		located := make([]error, len(parts))
 		for i, part := range parts {
 			located[i] = s.Locate(part)
