@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta
 
@@ -14,12 +15,17 @@ Seconds = float | timedelta
 Time = datetime | timedelta
 """A time: a datetime, which is local if it has no time zone, or a timedelta before now."""
 
+_SURROGATE = re.compile(r"[\ud800-\udfff]")
+
 
 def text(argument: str, value: object) -> str:
-    """Return a string argument as a plain `str`."""
+    """Return a string argument as a plain `str`. It must be valid Unicode."""
     if not isinstance(value, str):
         raise InvalidRequest(f"{argument} must be a str, not {type(value).__name__}")
-    return str.__str__(value[:])  # the slice resolves a lazy proxy, and str() would return the name of an enum member
+    plain = str.__str__(value[:])  # the slice resolves a lazy proxy, and str() would return the name of an enum member
+    if _SURROGATE.search(plain):
+        raise InvalidRequest(f"{argument} is not valid Unicode: UTF-8 cannot encode a surrogate")
+    return plain
 
 
 def seconds(argument: str, value: Seconds) -> float:

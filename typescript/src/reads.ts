@@ -131,6 +131,8 @@ function historyFields(query: HistoryQuery): Fields {
   checkOptions(query, HISTORY_OPTIONS);
   const { signal: _, token, at, since, until, ...filters } = query;
   const fields: Fields = { ...filters, at: time("at", at), since: time("since", since), until: time("until", until) };
+  if (query.prefix !== undefined) fields.prefix = text("prefix", query.prefix);
+  if (query.owner !== undefined) fields.owner = text("owner", query.owner);
   if (token !== undefined) fields.token = fencingToken(token);
   return fields;
 }

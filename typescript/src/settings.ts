@@ -1,10 +1,11 @@
 // The connection settings of a client. Options take precedence over the variables of the semanode command.
 
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { isIP } from "node:net";
 import { homedir } from "node:os";
 import { resolve } from "node:path";
 import { InvalidRequestError, messageOf } from "./errors.js";
+import { readLimitedSync } from "./files.js";
 import { decodePem, type Pem, secureContext } from "./tls.js";
 import type { ClientOptions } from "./types.js";
 
@@ -132,18 +133,22 @@ function checkCredentials({ endpoints, ca, cert, key, token, tokenFile }: Settin
     throw new InvalidRequestError(`refusing to send the access token to ${exposed.host} without TLS: use https://`);
   }
   try {
-    if (tokenFile) decodeToken(readFileSync(tokenFile));
+    if (tokenFile) decodeToken(readLimitedSync("it", tokenFile));
   } catch (error) {
     // The message omits the path, because users sometimes pass the token itself as the path.
     const why = (error as NodeJS.ErrnoException).code ?? messageOf(error);
     throw new InvalidRequestError(`cannot read the token file: ${why}`);
   }
   try {
-    const read = (source?: string) => (source && !isPem(source) ? decodePem(readFileSync(source)) : source);
-    if (ca || cert) secureContext({ ca: read(ca), cert: read(cert), key: read(key) });
+    if (ca || cert) secureContext({ ca: readPem("ca", ca), cert: readPem("cert", cert), key: readPem("key", key) });
   } catch (error) {
     throw new InvalidRequestError(`cannot load ca, cert and key: ${messageOf(error)}`);
   }
+}
+
+function readPem(name: string, source: string | undefined): string | undefined {
+  if (!source || isPem(source)) return source;
+  return decodePem(readLimitedSync(name, source));
 }
 
 export function isPem(source: string): boolean {

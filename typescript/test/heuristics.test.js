@@ -1,7 +1,7 @@
 // Tests the smaller heuristics of the transport, in virtual time.
 import assert from "node:assert/strict";
 import dns from "node:dns/promises";
-import fs from "node:fs/promises";
+import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import {
   assertBetween,
@@ -150,8 +150,10 @@ virtual("calls use the last addresses while a lookup fails or hangs, and a faile
 // Motivation: reading them needs the thread pool, which the program can occupy.
 virtual("a call waits only briefly for a token file that it has read before", async () => {
   const node = await fakeNode(accept);
-  const readFile = async () => (now() === 0 ? Buffer.from(`sema_${"a".repeat(48)}`) : delay(NEVER));
-  await replacing(fs, "readFile", readFile, async () => {
+  async function* createReadStream() {
+    yield now() === 0 ? Buffer.from(`sema_${"a".repeat(48)}`) : delay(NEVER);
+  }
+  await replacing(fs, "createReadStream", createReadStream, async () => {
     const session = new Session({ endpoints: [node.endpoint], tokenFile: "token" });
     await get(session);
     await delay(2000);

@@ -11,12 +11,13 @@ import os
 import re
 import socket
 import ssl
+import stat
 import sys
 import time
 from functools import partial
 from typing import Any, NamedTuple
 
-from semanode._credentials import Path, Watched, decode_text
+from semanode._credentials import Path, Watched, decode_text, read_file
 from semanode._errors import InvalidRequest
 from semanode._transport import _host_names
 
@@ -100,14 +101,22 @@ def _load(ca: Path | None, cert: Path | None, key: Path | None) -> _Loaded:
         valid_until = min((end for end in _intermediates(context).values() if end >= now), default=math.inf)
     context.set_alpn_protocols(["http/1.1"])
     if cert is not None:
+        _check_size("cert", cert)
+        _check_size("key", key or cert)
         context.load_cert_chain(cert, key, password="")  # otherwise OpenSSL would prompt on the terminal
     return _Loaded(context, valid_until)
 
 
+def _check_size(name: str, path: Path) -> None:
+    """Raise if a file is too large. OpenSSL loads a client's certificate only from a path, and reads without limit."""
+    can_be_read_twice = not stat.S_ISFIFO(os.stat(path).st_mode)
+    if can_be_read_twice:
+        read_file(name, path)
+
+
 def _trusting(ca: Path, now: float) -> ssl.SSLContext:
     """Return a context that trusts only the certificates in a file."""
-    with open(ca, "rb") as file:
-        text = decode_text(file.read())
+    text = decode_text(read_file("ca", ca))
     if "-----BEGIN TRUSTED CERTIFICATE-----" in text:  # OpenSSL reads this format only from a file
         return _new_context(cafile=ca)
 

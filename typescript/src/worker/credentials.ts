@@ -1,8 +1,8 @@
-import { readFile } from "node:fs/promises";
 import type { SecureContext } from "node:tls";
 import { isDeepStrictEqual } from "node:util";
 import { monotonic } from "../clock.js";
 import { messageOf, UnauthenticatedError } from "../errors.js";
+import { readLimited } from "../files.js";
 import { decodeToken, isPem, type Settings } from "../settings.js";
 import { decodePem, nextExpiry, type Pem, secureContext } from "../tls.js";
 import { awaitAtMost } from "./sync.js";
@@ -69,7 +69,7 @@ export class Credentials {
   }
 
   async #loadToken(): Promise<void> {
-    if (this.#settings.tokenFile) this.token = decodeToken(await readFile(this.#settings.tokenFile));
+    if (this.#settings.tokenFile) this.token = decodeToken(await readLimited("tokenFile", this.#settings.tokenFile));
   }
 
   async #loadTls(): Promise<void> {
@@ -88,5 +88,5 @@ export class Credentials {
 /** Returns the PEM text of a setting, which is either that text or a path. */
 async function readPem(source: string | undefined): Promise<string | undefined> {
   if (!source || isPem(source)) return source;
-  return decodePem(await readFile(source));
+  return decodePem(await readLimited(source, source));
 }

@@ -16,6 +16,9 @@ class InvalidArgumentTest extends VirtualTimeFixture {
         assertRejected(() -> sema.lock("é".repeat(257)), "not 514");
         assertRejected(() -> sema.lock("a\nb"), "control character");
         assertRejected(() -> sema.lock("a" + (char) 0xd800), "unpaired surrogate");
+        assertRejected(() -> lock.also("a" + (char) 0xdc00), "unpaired surrogate");
+        assertRejected(() -> lock.owner("a" + (char) 0xd800), "unpaired surrogate");
+        assertRejected(() -> sema.get("a" + (char) 0xd800), "unpaired surrogate");
         assertRejected(() -> lock.also(""), "1 to 512 bytes");
         assertRejected(() -> lock.owner("x".repeat(257)), "1 to 256 bytes");
     }
