@@ -123,7 +123,9 @@ type ListResult struct {
 
 // SaveRequest requests a backup.
 type SaveRequest struct {
-	Stale bool // back up the node's local state, which needs no leader but may be out of date
+	// Stale backs up the node's local state, which may be out of date. The node must have caught up with a leader since
+	// it started, but needs none now.
+	Stale bool
 }
 
 // validateCount checks the number of waiters or holders that a read requests.

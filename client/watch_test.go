@@ -300,6 +300,15 @@ func TestWatchWaitsForARateLimit(t *testing.T) {
 	})
 }
 
+// The retries of a watch that begins in an outage can exceed a rate limit.
+func TestWatchWaitsForARateLimitInAnOutage(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		node := serve(t, nil)
+		node.failNext(&sema.NotLeaderError{}, &sema.LimitError{Of: "requests", Most: 10, RetryAfter: time.Second})
+		startWatch(withTimeout(t, time.Minute), t, dial(t, node.addr), "").next()
+	})
+}
+
 // A node at capacity is retried, because it or another node may have capacity later.
 func TestWatchRetriesFullNode(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {

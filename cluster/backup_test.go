@@ -147,6 +147,29 @@ func TestBackupRequiresQuorum(t *testing.T) {
 	})
 }
 
+// The snapshot of the restarted node lacks the lock "held".
+func TestStaleBackupRequiresAnAppliedLog(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		h := restartInOutage(t)
+		for name, c := range map[string]*client.Client{"remote": h.client(), "in-process": localClient(t, h.nodes["n1"])} {
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			var file bytes.Buffer
+			err := c.Save(ctx, sema.SaveRequest{Stale: true}, &file)
+			cancel()
+			if !errors.Is(err, sema.ErrNoLeader) || !strings.Contains(err.Error(), "--data-dir") || file.Len() > 0 {
+				t.Errorf("%s: got %d bytes and error %v, want only an error that names the fix", name, file.Len(), err)
+			}
+		}
+
+		h.start("n2")
+		var file bytes.Buffer
+		testutil.Must(t, localClient(t, h.nodes["n1"]).Save(testContext(t), sema.SaveRequest{Stale: true}, &file))
+		if m, _ := loadBackup(t, file.Bytes()); !m.Look("held").Held {
+			t.Error("the stale backup lacks the lock")
+		}
+	})
+}
+
 // A node rejects a backup request while another backup is in progress. A failed write ends a backup and
 // allows the next one.
 func TestConcurrentBackupIsRejected(t *testing.T) {

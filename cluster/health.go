@@ -16,6 +16,7 @@ import (
 
 	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/internal/telemetry/asynclog"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // maxSilentTimeouts is the number of election timeouts without contact from the leader after which a
@@ -261,6 +262,22 @@ const (
 type commitProgress struct {
 	first atomic.Uint64 // the first commit index reported; 0 if none
 	last  atomic.Uint64 // the highest commit index reported
+
+	// firstApplied is set once the state machine has applied first. Raft's applied index cannot show that, because it
+	// includes the entries that are only queued for the state machine.
+	firstApplied atomic.Bool
+}
+
+// awaitFirstApplied sets firstApplied of n.commitProgress, unless ctx is done before. [Node.Unready] cannot make this
+// check itself, because it may read the disk.
+func (n *Node) awaitFirstApplied(ctx context.Context) {
+	progress := &n.commitProgress
+	for progress.first.Load() == 0 {
+		if n.WaitLeader(ctx) != nil || !wakeup.Sleep(ctx, readyPollPeriod) {
+			return
+		}
+	}
+	progress.firstApplied.Store(n.awaitStateMachine(ctx, progress.first.Load()))
 }
 
 // leaderCommitted records the commit index of a leader. Only one goroutine may call it.
@@ -280,6 +297,8 @@ func (p *commitProgress) behind(applied, committed uint64) string {
 		return "no commit index received from a leader yet: check that this node can reach the leader's raft address"
 	case applied < first, last > applied+maxBehind:
 		return fmt.Sprintf("%d committed entries are not applied yet", max(last, applied)-applied)
+	case !p.firstApplied.Load():
+		return "the entries that were committed before the start are not applied yet"
 	}
 	return ""
 }

@@ -67,3 +67,15 @@ func TestChaosChecksWatchesAfterRestarts(t *testing.T) {
 		t.Error("no node was restarted")
 	}
 }
+
+// An isolated node keeps an old state. A watcher that moves there must not see it.
+func TestChaosChecksWatchesOnIsolatedNodes(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	report := testcluster.Chaos(t, testcluster.ChaosOptions{
+		Options:  testcluster.Options{Seed: 1},
+		Duration: 2 * time.Minute, Gap: 5 * time.Second, Faults: []testcluster.Fault{fault(t, "isolate")}})
+	if report.Faults["isolate"].Injected == 0 {
+		t.Error("no node was isolated")
+	}
+}

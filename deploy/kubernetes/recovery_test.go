@@ -80,9 +80,10 @@ func (h *host) restoreFromSurvivor() {
 	h.Run(`kubectl -n sema delete pvc data-semanode-0 data-semanode-1 --wait=false
 		kubectl -n sema delete pod semanode-0 semanode-1
 		kubectl -n sema delete pod semanode-2`)
-	h.Await("kubectl -n sema exec semanode-2 -- semanode snapshot save - --stale >stale.backup")
-	if out := h.Run("semanode snapshot inspect --holds stale.backup"); strings.Contains(out, "\nlate ") {
-		h.t.Fatalf("the restarted survivor has applied its log, so the procedure need not read its volume:\n%s", out)
+	h.Await("kubectl -n sema exec semanode-2 -- semanode list --stale")
+	out, err := h.Try("kubectl -n sema exec semanode-2 -- semanode snapshot save - --stale --rpc-timeout 3s 2>&1 >stale.backup")
+	if err == nil || !strings.Contains(out, "has not applied its log") {
+		h.t.Fatalf("the restarted survivor did not refuse a stale backup (%v):\n%s", err, out)
 	}
 	if out, err := h.Paste(dailyBackup); err == nil {
 		h.t.Fatalf("the daily backup succeeded without a leader:\n%s", out)

@@ -29,7 +29,9 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Watcher streams changes. Any node serves a watch from its local state, which may be slightly
-// behind the leader.
+// behind the leader. The first state includes everything that was committed before the call. A node
+// that is or becomes out of date ends the watch with NOT_LEADER: watch again, on another node if
+// possible.
 type WatcherClient interface {
 	// Watch first sends the current holders and waiters, ending with synced, and then each semaphore
 	// that changes. Changes in quick succession are coalesced, so a lock that is acquired and
@@ -69,7 +71,9 @@ type Watcher_WatchClient = grpc.ServerStreamingClient[WatchResponse]
 // for forward compatibility.
 //
 // Watcher streams changes. Any node serves a watch from its local state, which may be slightly
-// behind the leader.
+// behind the leader. The first state includes everything that was committed before the call. A node
+// that is or becomes out of date ends the watch with NOT_LEADER: watch again, on another node if
+// possible.
 type WatcherServer interface {
 	// Watch first sends the current holders and waiters, ending with synced, and then each semaphore
 	// that changes. Changes in quick succession are coalesced, so a lock that is acquired and

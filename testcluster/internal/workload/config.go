@@ -27,15 +27,15 @@ type Config struct {
 	LockTimeout time.Duration
 	Idle        bool
 
-	private string // if set, replaces namePrefix, so that no other worker uses the names
+	private string // if set, replaces NamePrefix, so that no other worker uses the names
 }
 
-// namePrefix is the prefix of the lock names that workers use.
-const namePrefix = "s"
+// NamePrefix is the prefix of the lock names that workers use.
+const NamePrefix = "s"
 
 // Name returns the name of the ith semaphore, counting from 0.
 func (w Config) Name(i int) string {
-	name := fmt.Sprint(cmp.Or(w.private, namePrefix), i+1)
+	name := fmt.Sprint(cmp.Or(w.private, NamePrefix), i+1)
 	if w.Extreme {
 		return Padded(name, sema.MaxNameBytes)
 	}

@@ -33,7 +33,7 @@ func extremeTerms(ttl time.Duration) []sema.Terms {
 // names sort before those of the workers, within the prefix that workers list and watch.
 const (
 	heavyLocks  = 32
-	heavyPrefix = namePrefix + "/heavy/"
+	heavyPrefix = NamePrefix + "/heavy/"
 )
 
 // AddHeavyLocks acquires the heavy locks, which outlast any run.
@@ -54,7 +54,7 @@ func AddHeavyLocks(cl *client.Client) error {
 func (w *Worker) watch() {
 	w.readAll(history.Stale, func(ctx context.Context) (infos []sema.Info, _ error) {
 		var view client.View
-		for change, err := range w.client.Watch(ctx, namePrefix) {
+		for change, err := range w.client.Watch(ctx, NamePrefix) {
 			if err != nil {
 				return nil, err
 			}
