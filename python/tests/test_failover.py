@@ -39,6 +39,34 @@ async def test_failed_watch_counts_against_its_node_unless_it_is_a_hint(hint: bo
     assert bool(first.times("release")) == hint
 
 
+SYNCED = 0, 200, b'data: {"restart": true, "synced": true}\n\n'
+OUT_OF_DATE = 1.5, 200, b'event: error\ndata: {"error": {"code": "NOT_LEADER", "message": "no leader"}}\n\n'
+
+
+@in_virtual_time
+async def test_watch_reports_each_outage_once_without_a_restart() -> None:
+    """A watch yields `outdated` if no node takes over within a second.
+
+    Motivation: after a `restart` without any state, programs would show held locks as free.
+    """
+    replies = iter([SYNCED, SYNCED, *[OUT_OF_DATE] * 10, SYNCED, OUT_OF_DATE, SYNCED])
+    synced = semanode.Change(restart=True, synced=True)
+    outdated = semanode.Change(outdated=True)
+    async with connected(node(watch=lambda: next(replies))) as backend, aclosing(backend.watch("")) as changes:
+        assert [await anext(changes) for _ in range(6)] == [synced, synced, outdated, synced, outdated, synced]
+
+
+@in_virtual_time
+async def test_watch_that_begins_in_an_outage_outlasts_it() -> None:
+    """A watch has no time limit once a node has accepted it.
+
+    Motivation: a node without a leader ends each stream before its first state.
+    """
+    only = node(watch=lambda: OUT_OF_DATE if now() < 60 else SYNCED)
+    async with connected(only) as backend, aclosing(backend.watch("")) as changes:
+        assert (await anext(changes)).synced
+
+
 @in_virtual_time
 async def test_error_page_of_a_proxy_does_not_turn_off_batches() -> None:
     """A 5xx response without `Sema-Leader` does not count as a node's response without that header.

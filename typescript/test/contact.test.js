@@ -97,6 +97,17 @@ virtual("the warning names a host without an address", async () => {
   assert.match(warnings.join(), /^no response from any node: n1: cannot resolve the host name: check endpoints/);
 });
 
+virtual("a watch that waits for its node to catch up causes no warning", async () => {
+  const node = await fakeNode((_op, _fields, _connection, response) => {
+    response.write(":\n\n");
+    return [NEVER];
+  });
+  const { call, warnings } = clientOf(node);
+  call(operations.watch);
+  await delay(10_000);
+  assert.deepEqual(warnings, []);
+});
+
 for (const [title, reply, operation = operations.acquire] of [
   ["a grant", (_, body) => success(0, body)],
   ["a rejection", () => rejection(403, "DENIED")],

@@ -224,6 +224,30 @@ virtual("a watch backs off if its connections are short", async () => {
   assertBetween(length, 5, 25);
 });
 
+const OUT_OF_DATE = [1500, 200, 'event: error\ndata: {"error":{"code":"NOT_LEADER","message":"no leader"}}\n\n'];
+
+// A watch yields `outdated` if no node takes over within a second.
+// Motivation: after a `restart` without any state, programs would show held locks as free.
+virtual("a watch reports each outage once without a restart", async () => {
+  const synced = [0, 200, SYNCED];
+  const replies = [synced, synced, ...Array(10).fill(OUT_OF_DATE), synced, OUT_OF_DATE, synced];
+  const node = await fakeNode(() => replies.shift());
+  const seen = [];
+  for await (const change of watch(sessionOf(node), "", new Scope())) {
+    const flags = ["restart", "synced", "outdated"].filter((flag) => change[flag]);
+    if (seen.push(flags.join()) === 6) break;
+  }
+  assert.deepEqual(seen, ["synced", "synced", "outdated", "synced", "outdated", "synced"]);
+});
+
+// A watch has no time limit once a node has accepted it.
+// Motivation: a node without a leader ends each stream before its first state.
+virtual("a watch that begins in an outage outlasts it", async () => {
+  const node = await fakeNode(() => (now() < 60_000 ? OUT_OF_DATE : [0, 200, SYNCED]));
+  const { value } = await watch(sessionOf(node), "", new Scope()).next();
+  assert.equal(value.synced, true);
+});
+
 // A running watch waits for a full node.
 // Motivation: all watchers of a failed node arrive at the others together.
 virtual("a watch that has had the whole state waits for a full node", async () => {
