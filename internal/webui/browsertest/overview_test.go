@@ -64,7 +64,7 @@ func TestCountsAreUnknownDuringOutage(t *testing.T) {
 	p.shows(group("job/"), "12 locks")
 }
 
-// A node whose Raft port is blocked still gets the status of the others, and its watch stays open.
+// A node whose Raft port is blocked still gets the status of the others, and its watch stays open for a few seconds.
 func TestCountsAreUnknownOnACutOffNode(t *testing.T) {
 	t.Parallel()
 	var cutOff atomic.Bool
