@@ -118,7 +118,7 @@ func commandTable(root *cobra.Command) string {
 		}
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			isNodeSetting := hasNodeSettings && f.Name != "output"
-			if isNodeSetting || slices.Contains(omitted, f.Name) {
+			if isNodeSetting || f.Hidden || slices.Contains(omitted, f.Name) {
 				return
 			}
 			text := "`--" + f.Name + "`"

@@ -104,7 +104,7 @@ func description(cmd *cobra.Command) string {
 	}
 	var variables []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if settings.FlagOnly(cmd, f.Name) == "" {
+		if !f.Hidden && settings.FlagOnly(cmd, f.Name) == "" {
 			variables = append(variables, settings.EnvName(f.Name))
 		}
 	})
