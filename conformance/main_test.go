@@ -153,32 +153,12 @@ func buildGoDriver(t *testing.T) string {
 			replace[filepath.Join("conformance", file)] = source
 		}
 	}
-	for file, method := range optionalGoFiles {
-		if !goClientHas(t, method) {
-			delete(replace, filepath.Join("conformance/drivers/goclient", file))
-		}
-	}
 	overlay := filepath.Join(t.TempDir(), "overlay.json")
 	text, _ := json.Marshal(map[string]any{"Replace": replace}) // only strings
 	if err := os.WriteFile(overlay, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return build(t, "./conformance/drivers/goclient", "-C", *clients, "-overlay", overlay)
-}
-
-// optionalGoFiles maps files of the Go driver to a method that they need, and that an older client lacks.
-var optionalGoFiles = map[string]string{"campaign.go": "CampaignOnDemand", "resume.go": "Resume", "spread.go": "Spread"}
-
-// goClientHas reports whether the Go client under test has a method.
-func goClientHas(t *testing.T, method string) bool {
-	files, _ := filepath.Glob(clientPath("client/*.go")) // the pattern is valid
-	return slices.ContainsFunc(files, func(file string) bool {
-		source, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return strings.Contains(string(source), " *Client) "+method+"(")
-	})
 }
 
 // pythonEnv selects the package under test, and keeps its bytecode cache out of the source tree. It fills that

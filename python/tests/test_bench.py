@@ -14,8 +14,8 @@ CHECKOUT = Path(__file__).parents[2]
 
 @pytest.fixture
 def baseline(tmp_path: Path) -> Path:
-    """The first released package. CI requires the Git history that contains it."""
-    command = [CHECKOUT / "compat/sources", "aff331e", tmp_path, "python"]
+    """The package of the previous release. CI requires the Git history that contains it."""
+    command = [CHECKOUT / "compat/sources", "abcf784b", tmp_path, "python"]
     result = subprocess.run(command, capture_output=True, text=True)
     if result.returncode:
         (pytest.fail if os.environ.get("SEMA_REQUIRE_SERVERS") else pytest.skip)(result.stderr)

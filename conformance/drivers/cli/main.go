@@ -37,18 +37,11 @@ func main() {
 		Features: []protocol.Feature{
 			protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti, protocol.FeaturePromptLoss,
 			protocol.FeatureBlocks, protocol.FeaturePing, protocol.FeatureWindDown, protocol.FeaturePool, protocol.FeatureTLS,
-			protocol.FeatureAccessToken,
+			protocol.FeatureAccessToken, protocol.FeatureResume,
 		},
 		OpenCommand: func(open protocol.Command) (protocol.Client, error) {
 			return cli{semanode: os.Args[1], self: self, open: open, warnings: os.Getenv(protocol.WarningsEnv) != ""}, nil
 		},
-	}
-	resumes, err := canResume(os.Args[1])
-	if err != nil {
-		log.Fatal(err)
-	}
-	if resumes {
-		server.Features = append(server.Features, protocol.FeatureResume)
 	}
 	if err := server.Serve(os.Stdin, os.Stdout); err != nil {
 		log.Fatal(err)

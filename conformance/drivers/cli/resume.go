@@ -3,7 +3,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"os"
@@ -12,12 +11,6 @@ import (
 
 	"github.com/semanode/sema/conformance/protocol"
 )
-
-// canResume reports whether the executable has "lock --resume", which older releases lack.
-func canResume(semanode string) (bool, error) {
-	help, err := exec.Command(semanode, "lock", "--help").CombinedOutput()
-	return bytes.Contains(help, []byte("--resume")), err
-}
 
 // Detach implements [protocol.Resumer] with "semanode acquire", which leaves its lock held.
 func (c cli) Detach(ctx context.Context, a *protocol.Acquisition) protocol.Event {

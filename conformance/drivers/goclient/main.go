@@ -39,26 +39,12 @@ func main() {
 		},
 	}
 	if !*isolate {
-		server.Features = append(server.Features, protocol.FeatureWindDown, protocol.FeaturePool)
-		server.Features = append(server.Features, optionalFeatures(goClient{})...)
+		server.Features = append(server.Features, protocol.FeatureWindDown, protocol.FeaturePool, protocol.FeatureCampaign,
+			protocol.FeatureSpread, protocol.FeatureResume, protocol.FeatureHandover)
 	}
 	if err := server.Serve(os.Stdin, os.Stdout); err != nil {
 		log.Fatal(err)
 	}
-}
-
-// optionalFeatures returns the features whose files the suite omits when it builds this driver with an older client.
-func optionalFeatures(c protocol.Client) (features []protocol.Feature) {
-	if _, ok := c.(protocol.Candidate); ok {
-		features = append(features, protocol.FeatureCampaign)
-	}
-	if _, ok := c.(protocol.Worker); ok {
-		features = append(features, protocol.FeatureSpread)
-	}
-	if _, ok := c.(protocol.Resumer); ok {
-		features = append(features, protocol.FeatureResume, protocol.FeatureHandover)
-	}
-	return features
 }
 
 func newClient(open protocol.Command) (*client.Client, error) {

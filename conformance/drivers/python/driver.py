@@ -2,8 +2,6 @@
 
 import abc
 import copy
-import importlib.util
-import inspect
 import os
 import signal
 import threading
@@ -16,33 +14,36 @@ from candidate import Candidate
 from protocol import Acquisition, Command, commands, emit, seconds
 from shard_worker import ShardWorker
 
-
-def _shared_features() -> tuple[str, ...]:
-    """Return the features of both drivers. An older package lacks some of them."""
-    features = ["in-process", "slew", "copy", "share", "burst", "prompt-loss", "blocks", "watch", "ping"]
-    features += ["tls", "access-token", "cleanup"]
-    if importlib.util.find_spec("semanode._transport") or importlib.util.find_spec("semanode._batch"):
-        features.append("batch")
-    lock_parameters = inspect.signature(semanode.Client.lock).parameters
-    if "wind_down" in lock_parameters:
-        features.append("wind-down")
-    if "one_of" in lock_parameters:
-        features.append("pool")
-    if hasattr(semanode, "Part"):  # one release added both
-        features += ["cutoff", "multi"]
-    if hasattr(semanode.Client, "campaign"):
-        features.append("campaign")
-    if hasattr(semanode.Client, "resume"):
-        features += ["resume", "handover"]
-    if hasattr(semanode.Client, "spread"):
-        features.append("spread")
-    return tuple(features)
+# The features of both drivers.
+_FEATURES = (
+    "in-process",
+    "slew",
+    "copy",
+    "share",
+    "burst",
+    "prompt-loss",
+    "blocks",
+    "watch",
+    "ping",
+    "tls",
+    "access-token",
+    "cleanup",
+    "batch",
+    "wind-down",
+    "pool",
+    "cutoff",
+    "multi",
+    "campaign",
+    "resume",
+    "handover",
+    "spread",
+)
 
 
 class Driver(abc.ABC):
     """Executes commands on the main thread. A subclass decides where blocks run."""
 
-    features: tuple[str, ...] = _shared_features()
+    features: tuple[str, ...] = _FEATURES
 
     def __init__(self) -> None:
         self._clients: dict[str, semanode.Client] = {}
@@ -153,7 +154,7 @@ def _candidate(command: Command, client: semanode.Client) -> Candidate | ShardWo
 
 
 def _lock_options(command: Command) -> dict[str, Any]:
-    """Return the keyword arguments for `Client.lock`. Those that an older package lacks are omitted unless needed."""
+    """Return the keyword arguments for `Client.lock`."""
     options: dict[str, Any] = {
         "owner": command["owner"],
         "timeout": seconds(command["ttl"]),

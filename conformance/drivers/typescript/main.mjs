@@ -1,5 +1,4 @@
 // The conformance driver for the TypeScript client. Usage: main.mjs PATH-OF-INDEX.JS
-import { existsSync, readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
@@ -48,12 +47,10 @@ const FEATURES = [
   "tls",
   "access-token",
   "cleanup",
+  "campaign",
+  "spread",
+  "handover",
 ];
-if ("campaign" in semanode.Client.prototype) FEATURES.push("campaign"); // an older package lacks it
-if ("spread" in semanode.Client.prototype) FEATURES.push("spread");
-// Only a lock has `detach`, so the driver looks for its type.
-const types = new URL("node_modules/semanode/dist/cjs/index.d.ts", packageURL);
-if (existsSync(types) && readFileSync(types, "utf8").includes("DetachableLock")) FEATURES.push("handover");
 /** Milliseconds between two checks of a held lock, by default. */
 const CHECK_INTERVAL = 10;
 /** Milliseconds for which the last read of a watch waits before the watch is closed. */
