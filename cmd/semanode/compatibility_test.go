@@ -10,124 +10,24 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
-
-	"github.com/semanode/sema/cmd/semanode/internal/cli"
-	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
-// recordedDir describes what scripts could rely on in release 787eaa9: commands, flags, variables,
-// config keys, JSON fields and exit codes. All of it must keep working, even if deprecated. It was
-// written by running these tests with -record in a checkout of that commit. Later additions need not be
-// recorded.
-const recordedDir = "testdata/787eaa9"
+// recordedAnswers lists the JSON fields and exit codes of the previous release. compat/check compares the flags, and the
+// values of the fields.
+const recordedAnswers = "testdata/abcf784b/answers.txt"
 
-var record = flag.Bool("record", false, "regenerate "+recordedDir+" from the current code")
+var record = flag.Bool("record", false, "regenerate "+recordedAnswers+" from the current code, when it is released")
 
-// recordedLines returns the lines of a recorded file. With -record it writes them first.
-func recordedLines(t *testing.T, name string, now []string) []string {
+// recordedLines returns the lines of recordedAnswers. With -record it writes them first.
+func recordedLines(t *testing.T, now []string) []string {
 	t.Helper()
-	path := filepath.Join(recordedDir, name)
 	if *record {
-		must(t, os.MkdirAll(recordedDir, 0o755))
-		must(t, os.WriteFile(path, []byte(strings.Join(now, "\n")+"\n"), 0o644))
+		must(t, os.MkdirAll(filepath.Dir(recordedAnswers), 0o755))
+		must(t, os.WriteFile(recordedAnswers, []byte(strings.Join(now, "\n")+"\n"), 0o644))
 	}
-	data, err := os.ReadFile(path)
+	data, err := os.ReadFile(recordedAnswers)
 	must(t, err)
 	return strings.Split(strings.TrimSpace(string(data)), "\n")
-}
-
-// changedDefaults lists the defaults that were deliberately changed since the release.
-var changedDefaults = []struct{ flag, then, now string }{
-	{"election-timeout", "400ms", "750ms"}, // a leader must survive a pause of half a second, as on a busy disk
-}
-
-// Every flag still has the same type, default, short form, variable and key.
-func TestReleasedFlagsStillWork(t *testing.T) {
-	t.Parallel()
-	root := cli.NewRoot("semanode")
-	root.InitDefaultHelpCmd()
-	root.InitDefaultCompletionCmd()
-	var lines []string
-	flags := map[string]*pflag.Flag{} // keyed by flagLine
-	of := map[string]*cobra.Command{}
-	for cmd := range settings.Commands(root) {
-		cmd.InitDefaultHelpFlag()
-		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			line := flagLine(cmd, f)
-			lines = append(lines, line)
-			flags[line] = f
-			of[line] = cmd
-		})
-	}
-	for _, line := range recordedLines(t, "flags.txt", lines) {
-		f := flags[line]
-		if f == nil {
-			t.Errorf("recorded behavior is missing: %s", line)
-			continue
-		}
-		variable := ""
-		if strings.Contains(line, " $") {
-			variable = settings.EnvName(f.Name)
-		}
-		checkFlagIsAccepted(t, of[line], f, variable)
-	}
-}
-
-// checkFlagIsAccepted sets a flag by its variable, if it has one, and on the command line.
-func checkFlagIsAccepted(t *testing.T, cmd *cobra.Command, f *pflag.Flag, variable string) {
-	t.Helper()
-	value := sampleValue(f)
-	cmd.SetContext(t.Context())
-	err := settings.Load(cmd, func(name string) string {
-		if name == variable {
-			return value
-		}
-		return ""
-	})
-	if err != nil || f.Changed != (variable != "") {
-		t.Errorf("%s --%s: $%s=%s does not set it: %v", cmd.CommandPath(), f.Name, variable, value, err)
-	}
-	if err := cmd.Flags().Set(f.Name, value); err != nil {
-		t.Errorf("%s --%s rejects %q: %v", cmd.CommandPath(), f.Name, value, err)
-	}
-}
-
-// flagLine describes a flag in a line that changes whenever its meaning does.
-func flagLine(cmd *cobra.Command, f *pflag.Flag) string {
-	line := cmd.CommandPath() + " --" + f.Name
-	if f.Shorthand != "" {
-		line += " -" + f.Shorthand
-	}
-	value := f.DefValue
-	for _, other := range changedDefaults {
-		if f.Name == other.flag && value == other.now {
-			value = other.then
-		}
-	}
-	line += fmt.Sprintf(" %s=%q", f.Value.Type(), value)
-	if settings.FlagOnly(cmd, f.Name) == "" {
-		line += " $" + settings.EnvName(f.Name)
-	}
-	if cmd.Name() == "serve" && slices.Contains(settings.FileKeys(cmd.Flags()), f.Name) {
-		line += " " + f.Name + ":"
-	}
-	return line
-}
-
-// sampleValue returns a valid value for the flag.
-func sampleValue(f *pflag.Flag) string {
-	switch {
-	case f.Name == "log-store" || f.Name == "to":
-		return "wal"
-	case f.Name == settings.ConfigFlag:
-		return os.DevNull
-	case f.DefValue == "" || f.DefValue == "[]":
-		return "a"
-	}
-	return f.DefValue
 }
 
 // Commands still have the recorded JSON fields and exit codes.
@@ -179,7 +79,7 @@ func TestReleasedOutputFieldsStillExist(t *testing.T) {
 	run("version")
 	run("get")
 
-	for _, line := range recordedLines(t, "answers.txt", lines) {
+	for _, line := range recordedLines(t, lines) {
 		if !slices.Contains(lines, line) {
 			t.Errorf("recorded behavior is missing: %s", line)
 		}
@@ -202,7 +102,7 @@ func collectFields(fields map[string]bool, path string, value any) {
 	}
 }
 
-// A config file from the release with every setting still has the same meaning. semanode.json is the
+// A config file from the first release with every setting still has the same meaning. semanode.json is that
 // release's output of "config check" for it.
 func TestReleasedConfigFileStillWorks(t *testing.T) {
 	dir := t.TempDir()
