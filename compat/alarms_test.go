@@ -27,7 +27,7 @@ func (c *mixed) expectRunning(i int) {
 func (c *mixed) expectNoWarnings() {
 	c.t.Helper()
 	for i, program := range c.programs {
-		if program != currentProgram(c.t) {
+		if program != current.program(c.t) {
 			continue
 		}
 		_, out := run(c.t, program, "status", "--data-dir", c.dirs[i], "-o", "json") // exits with 1 during an election

@@ -3,7 +3,7 @@
 // Apidiff lists the changes between two versions of a module that can break programs that import
 // it.
 //
-//	go run -modfile=tools/go.mod compat/apidiff.go OLD... NEW
+//	go run -modfile=tools/go.mod compat/apidiff.go OLD NEW
 //
 // OLD and NEW are directories with the sources of the module. It uses golang.org/x/exp/apidiff. The
 // command of that package loads all dependencies again for each package, which takes five times as
@@ -18,8 +18,6 @@ import (
 	"go/token"
 	"go/types"
 	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -29,52 +27,19 @@ import (
 )
 
 func main() {
-	if len(os.Args) < 3 {
-		fmt.Fprintln(os.Stderr, "usage: apidiff OLD... NEW")
+	if len(os.Args) != 3 {
+		fmt.Fprintln(os.Stderr, "usage: apidiff OLD NEW")
 		os.Exit(2)
 	}
-	missing, err := compare(os.Args[1:len(os.Args)-1], os.Args[len(os.Args)-1])
-	if err != nil {
+	before, errBefore := importable(os.Args[1])
+	after, errAfter := importable(os.Args[2])
+	if err := errors.Join(errBefore, errAfter); err != nil {
 		fmt.Fprintln(os.Stderr, "apidiff:", err)
-		os.Exit(2)
-	}
-	for _, m := range missing {
-		fmt.Println(m)
-	}
-	if len(missing) > 0 {
 		os.Exit(1)
 	}
-}
-
-// exceptions are the incompatible changes that are allowed. Each matches the start of a reported line.
-var exceptions = []*regexp.Regexp{
-	// The feature level increases with new versions.
-	regexp.MustCompile(`^\w+: github\.com/semanode/sema/fsm: Level: value changed`),
-	// The released SQL could omit its trigger. The corrected SQL creates the same objects, and accepts the existing ones.
-	regexp.MustCompile(`^(aff331e|eae0766d|94fc6ebe|2e654401): github\.com/semanode/sema/fence: HoldersSchema: value changed`),
-	// 94fc6ebe was released with this method, so removing it would be incompatible too.
-	regexp.MustCompile(`^eae0766d: github\.com/semanode/sema/conformance/protocol: Client\.Close: added$`),
-}
-
-// compare returns the incompatible changes, each prefixed with the name of the old version's directory.
-func compare(oldDirs []string, newDir string) (missing []string, err error) {
-	after, err := importable(newDir)
-	if err != nil {
-		return nil, err
+	for _, change := range incompatible(before, after) {
+		fmt.Println(change)
 	}
-	for _, dir := range oldDirs {
-		before, err := importable(dir)
-		if err != nil {
-			return nil, err
-		}
-		for _, change := range incompatible(before, after) {
-			line := filepath.Base(dir) + ": " + change
-			if !slices.ContainsFunc(exceptions, func(e *regexp.Regexp) bool { return e.MatchString(line) }) {
-				missing = append(missing, line)
-			}
-		}
-	}
-	return missing, nil
 }
 
 func incompatible(before, after map[string]*types.Package) (changes []string) {

@@ -57,7 +57,7 @@ func (c callers) queue(retry bool) (carol, dave <-chan uint64) {
 func (c callers) list(of release) *semav1.ListResponse {
 	c.t.Helper()
 	request := &semav1.ListRequest{Line: 10}
-	if of.has(sharedLocks) {
+	if of.atLeast(sharedLocks) {
 		request.Holders = 10
 	}
 	r, err := c.alice.sema.List(c.alice.context(), request)

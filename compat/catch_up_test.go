@@ -9,36 +9,34 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// Today's leader sends a follower that lags more entries per request than any release did. The follower must store them
-// all, and then be able to lead.
+// A follower of the previous release that lags must store the large requests with which the leader catches it up, and
+// then be able to lead.
 func TestCatchUpOfReleasedFollower(t *testing.T) {
 	t.Parallel()
-	forReleases(t, func(release) bool { return true }, func(t *testing.T, from release) {
-		const leader, near, old = 0, 1, 2
-		const locks = 600 // enough for requests of 64, 256 and more entries
-		c := startMixed(t, from, nil, nil)
-		c.restart(leader, currentProgram(t))
-		c.restart(near, currentProgram(t))
-		c.makeLeader(leader)
-		c.processes[old].Stop(syscall.SIGTERM)
+	const leader, near, old = 0, 1, 2
+	const locks = 600 // enough for requests of 64, 256 and more entries
+	c := startMixed(t, previous, nil, nil)
+	c.restart(leader, current.program(t))
+	c.restart(near, current.program(t))
+	c.makeLeader(leader)
+	c.processes[old].Stop(syscall.SIGTERM)
 
-		cl, err := client.New(client.Config{Endpoints: c.grpc[:old]})
+	cl, err := client.New(client.Config{Endpoints: c.grpc[:old]})
+	testutil.Must(t, err)
+	defer cl.Close()
+	tokens := map[string]uint64{}
+	for i := range locks {
+		info, err := cl.Acquire(t.Context(), fmt.Sprint("job", i), "alice", week)
 		testutil.Must(t, err)
-		defer cl.Close()
-		tokens := map[string]uint64{}
-		for i := range locks {
-			info, err := cl.Acquire(t.Context(), fmt.Sprint("job", i), "alice", week)
-			testutil.Must(t, err)
-			tokens[info.Name] = info.Token
-		}
+		tokens[info.Name] = info.Token
+	}
 
-		c.launch(old, from.program(t))
-		c.processes[old].AwaitOutput()
-		c.makeLeader(old)
-		for name, token := range tokens {
-			if _, err := cl.TouchToken(t.Context(), name, token); err != nil {
-				t.Fatalf("%s with token %d: %v", name, token, err)
-			}
+	c.launch(old, previous.program(t))
+	c.processes[old].AwaitOutput()
+	c.makeLeader(old)
+	for name, token := range tokens {
+		if _, err := cl.TouchToken(t.Context(), name, token); err != nil {
+			t.Fatalf("%s with token %d: %v", name, token, err)
 		}
-	})
+	}
 }

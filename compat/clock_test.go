@@ -31,7 +31,7 @@ func (via route) startForContract(t *testing.T, secure bool) string {
 			return endpoint
 		}
 		for _, id := range []string{"follower", "leader"} {
-			makeLeader(t, currentProgram(t), id, operatorFlags(endpoint, secure))
+			makeLeader(t, current.program(t), id, operatorFlags(endpoint, secure))
 		}
 	}
 }

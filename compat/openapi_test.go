@@ -9,31 +9,29 @@ import (
 	"testing"
 )
 
-// TestHTTPOpenAPI checks that a client generated from a release's OpenAPI document is still valid for the document
-// that a current node serves.
+// TestHTTPOpenAPI checks that a client generated from the previous release's OpenAPI document is still valid for the
+// document that a current node serves.
 func TestHTTPOpenAPI(t *testing.T) {
 	t.Parallel()
-	forHTTPReleases(t, func(t *testing.T, r release) {
-		call := httpCall{request: "GET /v1/openapi.json"}
-		d := openAPIDiff{
-			t:        t,
-			released: asObject(send(t, "http://"+startNode(t, r.program(t)), call).body),
-			current:  asObject(send(t, "http://"+startNode(t, currentProgram(t)), call).body),
+	call := httpCall{request: "GET /v1/openapi.json"}
+	d := &openAPIDiff{
+		released: asObject(send(t, "http://"+startNode(t, previous), call).body),
+		current:  asObject(send(t, "http://"+startNode(t, current), call).body),
+	}
+	if d.released["paths"] == nil {
+		t.Fatalf("the released node returned no OpenAPI document: %v", d.released)
+	}
+	for _, key := range []string{"paths", "servers", "security"} {
+		d.compare(key, d.released[key], d.current[key], true)
+	}
+	const schemes, schemas = "#/components/securitySchemes", "#/components/schemas"
+	d.compare(schemes, lookUp(d.released, schemes), lookUp(d.current, schemes), true)
+	for name := range lookUp(d.released, schemas) { // Generators derive type names from these.
+		if lookUp(d.current, schemas)[name] == nil {
+			d.report("schema %s was removed", name)
 		}
-		if d.released["paths"] == nil {
-			t.Fatalf("the released node returned no OpenAPI document: %v", d.released)
-		}
-		for _, key := range []string{"paths", "servers", "security"} {
-			d.compare(key, d.released[key], d.current[key], true)
-		}
-		const schemes, schemas = "#/components/securitySchemes", "#/components/schemas"
-		d.compare(schemes, lookUp(d.released, schemes), lookUp(d.current, schemes), true)
-		for name := range lookUp(d.released, schemas) { // Generators derive type names from these.
-			if lookUp(d.current, schemas)[name] == nil {
-				t.Errorf("schema %s was removed", name)
-			}
-		}
-	})
+	}
+	openAPI.expectExactly(t, d.differences)
 }
 
 type object = map[string]any
@@ -66,20 +64,24 @@ func resolve(document object, value any) any {
 	return value
 }
 
-// openAPIDiff reports incompatible changes between two OpenAPI documents as test errors.
+// openAPIDiff collects the incompatible changes between two OpenAPI documents.
 type openAPIDiff struct {
-	t                 *testing.T
 	released, current object
+	differences       []string
+}
+
+func (d *openAPIDiff) report(format string, args ...any) {
+	d.differences = append(d.differences, fmt.Sprintf(format, args...))
 }
 
 // compare compares the same element of both documents. It is part of a request if inRequest is set, and otherwise part
 // of a response.
-func (d openAPIDiff) compare(path string, was, now any, inRequest bool) {
+func (d *openAPIDiff) compare(path string, was, now any, inRequest bool) {
 	was = resolve(d.released, was)
 	now = resolve(d.current, now)
 	switch {
 	case now == nil:
-		d.t.Errorf("%s was removed", path)
+		d.report("%s was removed", path)
 	case asObject(was) != nil && strings.HasSuffix(path, " properties"): // The keys are field names, not keywords.
 		for name, schema := range asObject(was) {
 			d.compare(path+" "+name, schema, asObject(now)[name], inRequest)
@@ -89,15 +91,15 @@ func (d openAPIDiff) compare(path string, was, now any, inRequest bool) {
 	case asArray(was) != nil: // Enums and lists of alternatives may grow.
 		for _, element := range asArray(was) {
 			if !slices.ContainsFunc(asArray(now), func(e any) bool { return reflect.DeepEqual(e, element) }) {
-				d.t.Errorf("%s no longer contains %v", path, element)
+				d.report("%s no longer contains %v", path, element)
 			}
 		}
 	case was != now:
-		d.t.Errorf("%s is %v, was %v", path, now, was)
+		d.report("%s is %v, was %v", path, now, was)
 	}
 }
 
-func (d openAPIDiff) compareKeywords(path string, was, now object, inRequest bool) {
+func (d *openAPIDiff) compareKeywords(path string, was, now object, inRequest bool) {
 	keywords := maps.Clone(was)
 	maps.Copy(keywords, now)
 	for _, key := range slices.Sorted(maps.Keys(keywords)) {
@@ -118,20 +120,20 @@ func (d openAPIDiff) compareKeywords(path string, was, now object, inRequest boo
 				after = -after
 			}
 			if inRequest && isLimited && (!wasLimited || after < before) {
-				d.t.Errorf("%s is %v, which is stricter than %v", path, now, was)
+				d.report("%s is %v, which is stricter than %v", path, now, was)
 			}
 		default:
 			if was != nil {
 				d.compare(path, was, now, inRequest && key != "responses")
 			} else if inRequest && (key == "enum" || key == "pattern") {
-				d.t.Errorf("%s is a new restriction", path)
+				d.report("%s is a new restriction", path)
 			}
 		}
 	}
 }
 
 // compareRequired checks that a request requires nothing new, and that a response still has all that it guaranteed.
-func (d openAPIDiff) compareRequired(path string, was, now any, inRequest bool) {
+func (d *openAPIDiff) compareRequired(path string, was, now any, inRequest bool) {
 	all := was
 	subset := now
 	problem := "is now required"
@@ -141,16 +143,16 @@ func (d openAPIDiff) compareRequired(path string, was, now any, inRequest bool) 
 		problem = "is no longer guaranteed"
 	}
 	if subset == true && all != true {
-		d.t.Errorf("%s: it %s", path, problem)
+		d.report("%s: it %s", path, problem)
 	}
 	for _, name := range asArray(subset) {
 		if !slices.Contains(asArray(all), name) {
-			d.t.Errorf("%s: %v %s", path, name, problem)
+			d.report("%s: %v %s", path, name, problem)
 		}
 	}
 }
 
-func (d openAPIDiff) compareParameters(path string, was, now []any) {
+func (d *openAPIDiff) compareParameters(path string, was, now []any) {
 	byName := func(document object, parameters []any) object {
 		named := object{}
 		for _, p := range parameters {
@@ -166,7 +168,7 @@ func (d openAPIDiff) compareParameters(path string, was, now []any) {
 	}
 	for name, parameter := range after {
 		if before[name] == nil && asObject(parameter)["required"] == true {
-			d.t.Errorf("%s %s is new and required", path, name)
+			d.report("%s %s is new and required", path, name)
 		}
 	}
 }

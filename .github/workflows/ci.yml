@@ -26,7 +26,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # compat builds the releases from the Git history
+          fetch-depth: 0 # compat builds the previous release from the Git history
       - uses: actions/setup-go@v5
         with:
           go-version: stable

@@ -1,7 +1,7 @@
-"""Describes the public API of the semanode package, or checks the package against such a description.
+"""Describes the public API of the semanode package, or compares the package with such a description.
 
-    api.py describe      print the API as JSON
-    api.py check FILE    fail if the package is incompatible with the API in FILE
+    api.py describe        print the API as JSON
+    api.py compare FILE    print the incompatible changes since the API in FILE
 
 Additions are compatible. Docstrings and type annotations are not compared.
 """
@@ -164,12 +164,12 @@ def main() -> None:
     match sys.argv[1:]:
         case ["describe"]:
             json.dump(describe(public_modules()), sys.stdout, indent=1)
-        case ["check", file]:
+        case ["compare", file]:
             released: API = json.loads(Path(file).read_text())
             # Import only the released modules, because a newer one may need a framework such as Django.
             current = describe(map(importlib.import_module, released["modules"]))
-            if problems := list(incompatibilities(released, current)):
-                sys.exit("\n".join(["The Python API is incompatible with a release:", *problems]))
+            for change in incompatibilities(released, current):
+                print(change)
         case _:
             sys.exit(__doc__)
 

@@ -1,7 +1,6 @@
 """Usage: mark_done.py ENDPOINT
 
-A program written for the package of f92f6406, with the API that this release added. It must keep working with every
-later package and node, so do not adapt it to a change in either.
+A program that marks its work as done. Change it only for an intended break in compat/breaks.txt.
 """
 
 import sqlite3

@@ -1,7 +1,6 @@
 """Usage: multi_lock.py ENDPOINT
 
-A program written for the package of eae0766d, with the API that program.py does not use. It must keep working with
-every later package and node, so do not adapt it to a change in either.
+A program that uses multi-locks, revocation and the history. Change it only for an intended break in compat/breaks.txt.
 """
 
 import sys

@@ -1,7 +1,6 @@
 """Usage: pools.py ENDPOINT
 
-A program written for the package of 2e654401, with the API that this release added. It must keep working with every
-later package and node, so do not adapt it to a change in either.
+A program that uses pools. Change it only for an intended break in compat/breaks.txt.
 """
 
 import sys

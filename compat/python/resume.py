@@ -1,7 +1,6 @@
 """Usage: resume.py ENDPOINT
 
-A program written for the package of 4e0889fc, with the resumed locks that this release added. It must keep working with
-every later package and node, so do not adapt it to a change in either.
+A program that resumes locks. Change it only for an intended break in compat/breaks.txt.
 """
 
 import asyncio

@@ -1,7 +1,6 @@
 """Usage: scheduling.py ENDPOINT
 
-A program written for the package of 94fc6ebe, with the API that this release added. It must keep working with every
-later package and node, so do not adapt it to a change in either.
+A program that runs scheduled jobs. Change it only for an intended break in compat/breaks.txt.
 """
 
 import asyncio

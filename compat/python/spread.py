@@ -1,7 +1,6 @@
 """Usage: spread.py ENDPOINT
 
-A program written for the package of 36b6f510, with the shard workers that this release added. It must keep working with
-every later package and node, so do not adapt it to a change in either.
+A program that spreads shards over workers. Change it only for an intended break in compat/breaks.txt.
 """
 
 import asyncio

@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	program "github.com/semanode/sema/compat/go/410562fd"
-	pgxprogram "github.com/semanode/sema/compat/go/842fc926"
+	pgxprogram "github.com/semanode/sema/compat/go/simulatepgx"
+	program "github.com/semanode/sema/compat/go/simulatesql"
 )
 
 func TestSimulatePassesReleasedProgram(t *testing.T) {

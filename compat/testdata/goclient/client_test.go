@@ -1,5 +1,5 @@
 // Package goclient_test tests the Go client of a release against a running cluster. The script check compiles it with
-// the sources of each release, so it may use only the API of the oldest one.
+// the sources of the previous release, so it may use only that release's API.
 package goclient_test
 
 import (
@@ -19,7 +19,6 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/testcluster"
-	"github.com/semanode/sema/transport"
 )
 
 var (
@@ -148,7 +147,7 @@ func checkIdentities(t *testing.T, operator, ci, anonymous *client.Client) {
 	expect(t, "the operator renews a lock of ci", err, sema.ErrNotHeld)
 	_, err = ci.TouchToken(ctx, "ci/3", third.Token)
 	expect(t, "ci renews a lock of the operator", err, sema.ErrNotHeld)
-	list, err := operator.List(ctx, transport.ListRequest{Prefix: "ci/"})
+	list, err := operator.List(ctx, sema.ListRequest{Prefix: "ci/"})
 	if err != nil || len(list.Infos) != 3 {
 		t.Errorf("list: got %+v, %v; want 3 locks", list.Infos, err)
 	}
