@@ -29,7 +29,8 @@ var errSaveStalled = status.Errorf(codes.Unavailable, "no backup data received f
 // Save tries nodes until one starts sending or ctx is done.
 //
 // If Save returns an error, discard whatever it wrote. [backup.Read] checks whether a file is
-// complete. If the node is already sending another backup, Save returns [sema.ErrOverloaded].
+// complete. If the node is already sending another backup, Save returns [sema.ErrOverloaded]. So does
+// a stale backup of a node that has not applied its log since it started.
 //
 // [backup.Read]: https://pkg.go.dev/github.com/semanode/sema/backup#Read
 func (c *Client) Save(ctx context.Context, req sema.SaveRequest, to io.Writer) error {

@@ -152,16 +152,15 @@ func TestStaleBackupRequiresAnAppliedLog(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := restartInOutage(t)
 		for name, c := range map[string]*client.Client{"remote": h.client(), "in-process": localClient(t, h.nodes["n1"])} {
-			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			var file bytes.Buffer
-			err := c.Save(ctx, sema.SaveRequest{Stale: true}, &file)
-			cancel()
-			if !errors.Is(err, sema.ErrNoLeader) || !strings.Contains(err.Error(), "--data-dir") || file.Len() > 0 {
+			err := c.Save(testContext(t), sema.SaveRequest{Stale: true}, &file)
+			if !errors.Is(err, sema.ErrOverloaded) || !strings.Contains(err.Error(), "--data-dir") || file.Len() > 0 {
 				t.Errorf("%s: got %d bytes and error %v, want only an error that names the fix", name, file.Len(), err)
 			}
 		}
 
 		h.start("n2")
+		testutil.Must(t, h.nodes["n1"].WaitReady(testContext(t)))
 		var file bytes.Buffer
 		testutil.Must(t, localClient(t, h.nodes["n1"]).Save(testContext(t), sema.SaveRequest{Stale: true}, &file))
 		if m, _ := loadBackup(t, file.Bytes()); !m.Look("held").Held {

@@ -81,7 +81,7 @@ func (h *host) restoreFromSurvivor() {
 		kubectl -n sema delete pod semanode-0 semanode-1
 		kubectl -n sema delete pod semanode-2`)
 	h.Await("kubectl -n sema exec semanode-2 -- semanode list --stale")
-	out, err := h.Try("kubectl -n sema exec semanode-2 -- semanode snapshot save - --stale --rpc-timeout 3s 2>&1 >stale.backup")
+	out, err := h.Try("kubectl -n sema exec semanode-2 -- semanode snapshot save - --stale 2>&1 >stale.backup")
 	if err == nil || !strings.Contains(out, "has not applied its log") {
 		h.t.Fatalf("the restarted survivor did not refuse a stale backup (%v):\n%s", err, out)
 	}

@@ -82,7 +82,7 @@ func (BackupSource) EnumDescriptor() ([]byte, []int) {
 type SaveRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Back up the local state of the called node. This works without a leader, but the state may be
-	// out of date. A node that has not caught up with a leader since it started returns UNAVAILABLE.
+	// out of date. A node that has not caught up with a leader since it started returns OVERLOADED.
 	Stale         bool `protobuf:"varint,1,opt,name=stale,proto3" json:"stale,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
