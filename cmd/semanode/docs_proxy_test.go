@@ -263,9 +263,10 @@ func TestDocumentedProxies(t *testing.T) {
 			watch, err := proxy.do(ctx, "/v1/watch", "")
 			must(t, err)
 			defer watch.Body.Close()
-			event, err := bufio.NewReader(watch.Body).ReadString('\n')
-			must(t, err)
-			expectContains(t, event, `data: {"restart":true`)
+			lines := bufio.NewScanner(watch.Body)
+			for lines.Scan() && !strings.HasPrefix(lines.Text(), "data: ") { // keepalives precede a slow first state
+			}
+			expectContains(t, lines.Text(), `data: {"restart":true`)
 
 			proxy.expect(200, "/", "", "Host: locks.example.com:8080")
 			proxy.expect(421, "/v1/list", "", "Host: rebound.example.com:8080")
