@@ -37,8 +37,9 @@ func TestGoAPI(t *testing.T) {
 		pkg, message, _ := strings.Cut(line, ": ")
 		name := changedName.FindStringSubmatch(message)
 		// A new method of an interface breaks its implementations, although no manual can have named it.
-		taught := name == nil || manual[name[1]] || strings.HasSuffix(message, ": added")
-		if slices.Contains(clientPackages, pkg) || slices.Contains(taughtPackages, pkg) && taught {
+		taughtName := name == nil || manual[name[1]] || strings.HasSuffix(message, ": added")
+		taught := taughtName && slices.Contains(taughtPackages, pkg)
+		if taught || slices.Contains(clientPackages, pkg) {
 			differences = append(differences, line)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -37,6 +38,9 @@ func main() {
 		fmt.Fprintln(os.Stderr, "apidiff:", err)
 		os.Exit(1)
 	}
+	adoptMovedTypes(before, after)
+	adoptInternalTypes(before)
+	adoptInternalTypes(after)
 	for _, change := range incompatible(before, after) {
 		fmt.Println(change)
 	}
@@ -73,18 +77,13 @@ func importable(dir string) (map[string]*types.Package, error) {
 		return nil, err
 	}
 	found := map[string]*types.Package{}
-	var public []*types.Package
-	slices.SortFunc(loaded, func(a, b *packages.Package) int { return strings.Compare(a.PkgPath, b.PkgPath) })
 	for _, p := range loaded {
 		if p.Name == "main" || len(p.GoFiles) == 0 || isInternal(p.PkgPath) {
 			continue
 		}
 		err = errors.Join(err, loadErrors(p))
-		public = append(public, p.Types)
 		found[p.PkgPath] = p.Types
 	}
-	adoptMovedTypes(public)
-	adoptInternalTypes(public)
 	if err == nil && len(found) == 0 {
 		err = fmt.Errorf("%s has no packages", dir)
 	}
@@ -133,18 +132,31 @@ func loadErrors(p *packages.Package) (err error) {
 
 // adoptMovedTypes handles a type that has moved between public packages and left an alias of the same name. The type
 // appears to be declared at the alias, so that its fields and methods are compared with those of the old version.
-func adoptMovedTypes(public []*types.Package) {
-	for _, pkg := range public {
+func adoptMovedTypes(before, after map[string]*types.Package) {
+	for path, pkg := range after {
 		for _, name := range pkg.Scope().Names() {
 			alias, ok := pkg.Scope().Lookup(name).Type().(*types.Alias)
-			if !ok {
+			if !ok || !declaresType(before[path], name) {
 				continue
 			}
-			if named, ok := alias.Rhs().(*types.Named); ok && named.Obj().Name() == name && slices.Contains(public, named.Obj().Pkg()) {
+			if named, ok := alias.Rhs().(*types.Named); ok && named.Obj().Name() == name && isPublic(after, named.Obj().Pkg()) {
 				*named.Obj() = *types.NewTypeName(named.Obj().Pos(), pkg, name, named.Origin())
 			}
 		}
 	}
+}
+
+// declaresType reports whether pkg, which may be nil, declares the name as a type that is not an alias.
+func declaresType(pkg *types.Package, name string) bool {
+	if pkg == nil {
+		return false
+	}
+	obj, ok := pkg.Scope().Lookup(name).(*types.TypeName)
+	return ok && !obj.IsAlias()
+}
+
+func isPublic(public map[string]*types.Package, pkg *types.Package) bool {
+	return pkg != nil && public[pkg.Path()] == pkg
 }
 
 // adoptInternalTypes makes the internal types that importing programs can use appear to be declared in the public
@@ -153,9 +165,10 @@ func adoptMovedTypes(public []*types.Package) {
 //
 // Package apidiff compares the fields and methods of a type only if the package under comparison declares it. Other
 // types are compared by package path and name.
-func adoptInternalTypes(public []*types.Package) {
+func adoptInternalTypes(public map[string]*types.Package) {
 	var exported []*types.TypeName
-	for _, pkg := range public {
+	for _, path := range slices.Sorted(maps.Keys(public)) {
+		pkg := public[path]
 		for _, name := range pkg.Scope().Names() {
 			if obj, ok := pkg.Scope().Lookup(name).(*types.TypeName); ok && obj.Exported() {
 				exported = append(exported, obj)
