@@ -12,8 +12,8 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// makeLeader transfers the leadership until a node leads. The exit code does not show that, because the command also
-// succeeds if another node wins the election.
+// makeLeader transfers the leadership until a node leads. The exit code does not show that, because the command of abcf784b
+// also succeeds if another node wins the election.
 func makeLeader(t *testing.T, program, id string, flags []string) {
 	t.Helper()
 	args := append([]string{"transfer-leadership", id, "-o", "json"}, flags...)
