@@ -305,7 +305,7 @@ func StatusToWire(st sema.ClusterStatus) *semav1.StatusResponse {
 	for _, n := range st.Nodes {
 		m.Nodes = append(m.Nodes, &semav1.Node{Id: n.ID, RaftAddr: n.RaftAddr, GrpcAddr: n.GRPCAddr, Leader: n.Leader,
 			State: n.State, Term: n.Term, CommitIndex: n.CommitIndex, AppliedIndex: n.AppliedIndex, Error: n.Err,
-			Member: n.Member, Voter: n.Voter, Room: roomToWire(n.Room), Access: n.Access, Idle: n.Idle,
+			Member: n.Member, Voter: n.Voter, Room: roomToWire(n.Room), Access: n.Access, Idle: n.Idle, SlowDisk: n.SlowDisk,
 			Version: n.Version, Level: uint32(n.Level), MaxLevel: uint32(n.MaxLevel), Warnings: strings.FieldsFunc(n.Warnings, func(r rune) bool { return r == '\n' })})
 	}
 	return m
@@ -319,6 +319,7 @@ func StatusFromWire(m *semav1.StatusResponse) sema.ClusterStatus {
 			State: n.GetState(), Term: n.GetTerm(), CommitIndex: n.GetCommitIndex(), AppliedIndex: n.GetAppliedIndex(),
 			Err: n.GetError(), Member: n.GetMember(), Voter: n.GetVoter(), Room: roomFromWire(n.GetRoom()), Access: n.GetAccess(),
 			Version: n.GetVersion(), Level: int(n.GetLevel()), MaxLevel: int(n.GetMaxLevel()), Idle: n.GetIdle(),
+			SlowDisk: n.GetSlowDisk(),
 			Warnings: strings.Join(n.GetWarnings(), "\n")})
 	}
 	return st

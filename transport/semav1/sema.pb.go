@@ -3110,7 +3110,9 @@ type Node struct {
 	Member string `protobuf:"bytes,17,opt,name=member,proto3" json:"member,omitempty"`
 	// True if the node can take over from a busy leader: its process has a free CPU, and its disk is not slow.
 	// False if the load is unknown. Only embedded nodes measure it.
-	Idle          bool `protobuf:"varint,18,opt,name=idle,proto3" json:"idle,omitempty"`
+	Idle bool `protobuf:"varint,18,opt,name=idle,proto3" json:"idle,omitempty"`
+	// True if a recent write on the node was too slow for a leader.
+	SlowDisk      bool `protobuf:"varint,19,opt,name=slow_disk,json=slowDisk,proto3" json:"slow_disk,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3267,6 +3269,13 @@ func (x *Node) GetMember() string {
 func (x *Node) GetIdle() bool {
 	if x != nil {
 		return x.Idle
+	}
+	return false
+}
+
+func (x *Node) GetSlowDisk() bool {
+	if x != nil {
+		return x.SlowDisk
 	}
 	return false
 }
@@ -5070,7 +5079,7 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x06access\x18\x03 \x03(\v2#.sema.v1.StatusResponse.AccessEntryR\x06access\x1a9\n" +
 	"\vAccessEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd6\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf3\x03\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\traft_addr\x18\x02 \x01(\tR\braftAddr\x12\x1b\n" +
@@ -5090,7 +5099,8 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\tmax_level\x18\x0f \x01(\rR\bmaxLevel\x12\x1a\n" +
 	"\bwarnings\x18\x10 \x03(\tR\bwarnings\x12\x16\n" +
 	"\x06member\x18\x11 \x01(\tR\x06member\x12\x12\n" +
-	"\x04idle\x18\x12 \x01(\bR\x04idle\"\xdf\x01\n" +
+	"\x04idle\x18\x12 \x01(\bR\x04idle\x12\x1b\n" +
+	"\tslow_disk\x18\x13 \x01(\bR\bslowDisk\"\xdf\x01\n" +
 	"\x04Room\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\x04R\x05state\x12\x1d\n" +
 	"\n" +
