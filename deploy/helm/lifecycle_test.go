@@ -195,8 +195,8 @@ func (h *host) protectMajority() {
 func (h *host) rollBackStuckUpgrade() {
 	working := h.field("statefulset/semanode", ".status.updateRevision")
 	revision := h.deployedRevision()
-	// The previous release cannot run the hook, so this leaves a failed revision.
-	h.wantFailure(upgrade+"image.jobsTag=previous,podAnnotations.restart=now", "pre-upgrade hooks failed")
+	// The hook cannot connect without its certificate, so this leaves a failed revision.
+	h.wantFailure(upgrade+"tls.existingSecrets.upgradeCheck=missing,podAnnotations.restart=now", "pre-upgrade hooks failed")
 	volume := h.field("pv/"+h.field("pvc/data-semanode-2", ".spec.volumeName"), ".spec.local.path")
 	must(h.t, os.WriteFile(filepath.Join(volume, "extra.yaml"), []byte("log-level: info\n"), 0o644))
 	h.Run(upgrade + "'extraEnv[0].name=SEMANODE_CONFIG,extraEnv[0].value=/data/extra.yaml'")

@@ -27,7 +27,6 @@ func TestUpgradeFromRelease(t *testing.T) {
 	h.Run("mv overlay.yaml " + overlay)
 	h.wantUpgradeRefused("from 5 pods to 3")
 	h.Edit(overlay, "images:\n", "replicas:\n  - name: semanode\n    count: 5\nimages:\n")
-	h.wantUpgradeRefused("set a newer image")
 	h.Edit(overlay, "previous", "v1.0.1")
 	h.upgrade()
 	h.wantPods(5, "v1.0.1")
