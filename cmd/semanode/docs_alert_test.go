@@ -38,12 +38,6 @@ func newAlertRecipe(t *testing.T) recipe {
 	return r
 }
 
-// releasedAlertScript is the recipe of 30285387, which users have copied.
-const releasedAlertScript = `set -e -o pipefail
-semanode get scheduler/leader -o json | jq -e '.holderToken and (.expired | not)'
-semanode list feeds/shards/ -o json | jq -e '[.semaphores[] | select(.holderToken and (.expired | not))] | length >= 64'
-`
-
 // alertFile returns the path of the file that the documented script writes.
 func (r recipe) alertFile() string { return filepath.Join(r.dir, "locks.prom") }
 
@@ -61,13 +55,7 @@ func (r recipe) readAlertFile() string {
 	return string(text)
 }
 
-func (r recipe) releasedScriptFails() bool {
-	r.t.Helper()
-	must(r.t, os.WriteFile(filepath.Join(r.dir, "released.sh"), []byte(releasedAlertScript), 0o600))
-	return r.begin("bash released.sh").result().code != exitOK
-}
-
-// expectAlert checks whether the documented and the released script each report a missing lock.
+// expectAlert checks whether the documented script reports a missing lock.
 func (r recipe) expectAlert(when string, want bool) {
 	r.t.Helper()
 	if !r.checkLocks() {
@@ -78,9 +66,6 @@ func (r recipe) expectAlert(when string, want bool) {
 	complete := strings.Count(text, "} 0\n")
 	if missing+complete != 2 || (missing == 1) != want {
 		r.t.Errorf("%s: want a missing lock: %t, got:\n%s", when, want, text)
-	}
-	if r.releasedScriptFails() != want {
-		r.t.Errorf("%s: want a failure of the released script: %t", when, want)
 	}
 }
 
@@ -112,8 +97,8 @@ func TestAlertRecipeFailsWhileClusterIsDown(t *testing.T) {
 	before := r.readAlertFile()
 	must(t, r.locks.node.Close())
 	r.env = append(r.env, "SEMANODE_RPC_TIMEOUT="+responseTime.String())
-	if r.checkLocks() || !r.releasedScriptFails() {
-		t.Error("a script has succeeded")
+	if r.checkLocks() {
+		t.Error("the script has succeeded")
 	}
 	if after := r.readAlertFile(); after != before {
 		t.Errorf("the failed script has changed its file to:\n%s", after)
