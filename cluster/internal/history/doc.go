@@ -14,8 +14,7 @@
 // # Format
 //
 // The streams are series of append-only files named quiet-<number> and busy-<number>. A file is a sequence of
-// blocks, which block.go defines. Release eae0766d ignores the last field of a record, and reports a block with failed
-// waits as damaged.
+// blocks, which block.go defines.
 //
 // The file named manifest is "SEMH", the format version (1), a CRC-32C and JSON with the files, their committed
 // sizes, the gaps, the pauses, the log index and the identity of the data directory. It is replaced by rename after
