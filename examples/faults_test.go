@@ -14,7 +14,7 @@ import (
 // This is a minimal fault-injection test. See docs/guides/simulation.md for more.
 func TestDeposits(t *testing.T) {
 	var db bank // a fake database, which all replicas share
-	opts := testcluster.SimulateOptions{TTL: 5 * time.Second, Check: db.check, RequireSuccess: true, ClientsOnly: true}
+	opts := testcluster.SimulateOptions{TTL: 5 * time.Second, Check: db.check, ClientsOnly: true}
 	opts.Nodes = 1
 	testcluster.Simulate(t, opts, func(ctx context.Context, r *testcluster.Replica) {
 		for ctx.Err() == nil {

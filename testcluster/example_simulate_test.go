@@ -18,7 +18,7 @@ func ExampleSimulate() {
 	run(func(t *testing.T) { // the body of a test function
 		var tokens fence.Memory
 		var log []uint64
-		opts := testcluster.SimulateOptions{TTL: 5 * time.Second, ClientsOnly: true, RequireSuccess: true}
+		opts := testcluster.SimulateOptions{TTL: 5 * time.Second, ClientsOnly: true}
 		opts.Nodes = 1
 		opts.Check = func() error {
 			if !slices.IsSorted(log) {

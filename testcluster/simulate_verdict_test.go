@@ -140,33 +140,32 @@ func TestSimulateDelaysResultUntilLockIsLost(t *testing.T) {
 	}), "Check failed")
 }
 
-func TestSimulateListsEffectsThatNeverSucceed(t *testing.T) {
+func TestEffectThatNeverSucceedsFailsUnlessAllowed(t *testing.T) {
 	testutil.Slow(t)
 	testutil.SkipRace(t)
 	t.Parallel()
-	for _, required := range []bool{false, true} {
+	for _, allowed := range []bool{false, true} {
 		opts := smallSimulation()
-		opts.RequireSuccess = required
+		opts.AllowFailure = allowed
 		report, ok := simulate(t, opts, underLock(shopTTL, func(_ context.Context, r *Replica) {
 			_ = r.Do("read", succeed)
 			_ = r.Do("write row/1", func() error { return errors.New("no such column") })
 		}))
 		isListed := strings.Contains(report, "never succeeded:\n  \"write row\": no such column")
-		if ok == required || !isListed {
-			t.Errorf("RequireSuccess %v: passed = %v:\n%s", required, ok, report)
+		if ok != allowed || !isListed {
+			t.Errorf("AllowFailure %v: passed = %v:\n%s", allowed, ok, report)
 		}
 	}
 }
 
 // An effect that follows only a rejection is rejected too, which is no reason to fail.
-func TestRequireSuccessAllowsStaleErrorPath(t *testing.T) {
+func TestSimulateAllowsStaleErrorPath(t *testing.T) {
 	testutil.Slow(t)
 	testutil.SkipRace(t)
 	t.Parallel()
 	var newest uint64
 	notes := 0
 	opts := smallSimulation()
-	opts.RequireSuccess = true
 	report, ok := simulate(t, opts, func(ctx context.Context, r *Replica) {
 		for wakeup.Sleep(ctx, 100*time.Millisecond) {
 			lock, err := r.Client.Lock(ctx, "shop", client.LockOptions{TTL: shopTTL})

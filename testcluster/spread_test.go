@@ -19,7 +19,7 @@ func TestSpreadWithFencedStore(t *testing.T) {
 	shards := []string{"a", "b", "c", "d"}
 	var tokens fence.Memory
 	logs := map[string][]uint64{}
-	opts := testcluster.SimulateOptions{TTL: 5 * time.Second, ClientsOnly: true, RequireSuccess: true}
+	opts := testcluster.SimulateOptions{TTL: 5 * time.Second, ClientsOnly: true}
 	opts.Check = func() error {
 		for shard, log := range logs {
 			if !slices.IsSorted(log) {

@@ -100,7 +100,7 @@ func TestLedger(t *testing.T) {
 	}
 
 	opts := testcluster.SimulateOptions{TTL: variant.ttl(), Check: func() error { return checkLedger(t.Context(), admin, variant) }}
-	opts.RequireSuccess = !strings.HasPrefix(variant[0], "broken") // broken SQL must fail without it
+	opts.AllowFailure = strings.HasPrefix(variant[0], "broken") // broken SQL must fail even then
 	if !variant.has("embedded") {
 		opts.ClientsOnly = true
 		opts.Nodes = 1

@@ -38,7 +38,7 @@ func TestDeposit(t *testing.T) {
 	}
 
 	var confirmed atomic.Int64
-	opts := testcluster.SimulateOptions{ClientsOnly: true, RequireSuccess: true}
+	opts := testcluster.SimulateOptions{ClientsOnly: true}
 	opts.Nodes = 1
 	opts.Check = func() error {
 		var balance int64

@@ -123,12 +123,11 @@ func Test[R Rows, T Tx[R]](t *testing.T, admin *sql.DB, open func(context.Contex
 		return nil
 	}
 	opts := testcluster.SimulateOptions{
-		Options:        testcluster.Options{Nodes: 1},
-		ClientsOnly:    true,
-		RequireSuccess: true,
-		Exempt:         []string{"loadStep"},
-		TTL:            ttl,
-		Check:          check,
+		Options:     testcluster.Options{Nodes: 1},
+		ClientsOnly: true,
+		Exempt:      []string{"loadStep"},
+		TTL:         ttl,
+		Check:       check,
 	}
 	testcluster.Simulate(t, opts, func(ctx context.Context, r *testcluster.Replica) {
 		pool, err := open(ctx, r.DialPostgres)

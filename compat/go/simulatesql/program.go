@@ -66,11 +66,10 @@ func Test(t *testing.T, admin *sql.DB, dsn string) {
 		return nil
 	}
 	opts := testcluster.SimulateOptions{
-		Options:        testcluster.Options{Nodes: 1},
-		ClientsOnly:    true,
-		RequireSuccess: true,
-		TTL:            ttl,
-		Check:          check,
+		Options:     testcluster.Options{Nodes: 1},
+		ClientsOnly: true,
+		TTL:         ttl,
+		Check:       check,
 	}
 	testcluster.Simulate(t, opts, func(ctx context.Context, r *testcluster.Replica) {
 		db := r.Postgres(admin.Driver(), dsn)
