@@ -2,7 +2,9 @@ package lockcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -21,9 +23,10 @@ func NewRelease() *cobra.Command {
 		Short:      "Release a lock",
 		SuggestFor: strings.Fields("unlock free drop unhold rm del delete kill stop"),
 		Long: `Release releases the lock that you acquired with --token. It succeeds if the
-lock is already free. If another client now holds the lock, it changes nothing
-and exits with 3. A lock acquired with --at-least stays held until its minimum
-hold time has passed. Releasing any name of a multi-lock releases all of them.
+lock is already free. It changes nothing and exits with 3 if another client now
+holds the lock, or if the token holds another name that you may read, such as a
+pool's member. A lock acquired with --at-least stays held until its minimum hold
+time has passed. Releasing any name of a multi-lock releases all of them.
 
 --force is for administrators. It releases the lock immediately, regardless of
 its holder or minimum hold time, even if the holder is still working. To stop
@@ -78,11 +81,33 @@ func releaseArgs(cmd *cobra.Command, args []string) error {
 func release(r *connect.Flags, cmd *cobra.Command, name string, token uint64) error {
 	return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
 		released, err := c.ReleaseToken(ctx, name, token)
+		wasFree := err == nil && !released
+		if wasFree || errors.Is(err, sema.ErrNotHeld) {
+			if held, found := otherNameOf(ctx, c, name, token); found {
+				return reject(r.Printer(), name, fmt.Sprintf("token %d holds %q, not %q: pass that name to release it", token, held, name))
+			}
+		}
 		if err != nil {
 			return rejectIfNotHeld(r.Printer(), name, err, fmt.Sprintf("token %d no longer holds %q: another client holds it", token, name))
 		}
 		return printReleased(r.Printer(), name, token, released)
 	})
+}
+
+// otherNameOf returns the name that a token still holds instead of the given one. It finds none if the lookup fails,
+// because a release must also work without the permission to read.
+func otherNameOf(ctx context.Context, c *client.Client, name string, token uint64) (held string, found bool) {
+	page, err := c.History(ctx, sema.HistoryQuery{Token: token})
+	if err != nil || len(page.Records) == 0 {
+		return "", false
+	}
+	lock := page.Records[0]
+	hasName := slices.ContainsFunc(lock.Parts, func(p sema.Part) bool { return p.Name == name })
+	readable := slices.IndexFunc(lock.Parts, func(p sema.Part) bool { return p.Name != sema.HiddenName })
+	if lock.End != sema.StillHeld || hasName || readable < 0 {
+		return "", false
+	}
+	return lock.Parts[readable].Name, true
 }
 
 // forceRelease releases the holder with the given token or, if token is 0, the only holder. It always
