@@ -12,8 +12,8 @@ import net.javacrumbs.shedlock.support.LockException;
 /**
  * Provides the locks of ShedLock's jobs. It needs {@code shedlock-core} on the class path.
  *
- * <p>Use {@link #withJobTtl} unless every job checks its {@linkplain #currentHold hold}. Nothing interrupts a job, so
- * one that has lost its lock can overlap with the next run. The provider logs a warning as soon as it detects a loss.
+ * <p>Nothing interrupts a job, so a long one should check its {@linkplain #currentHold hold}. The provider logs a
+ * warning as soon as it detects a loss.
  *
  * <p>Once {@code lockAtMostFor} has passed, the client notifies the job's hold and releases the lock, even if the job
  * still runs. It never releases the lock of a running job before that.
@@ -22,22 +22,27 @@ import net.javacrumbs.shedlock.support.LockException;
  * cluster cannot extend that time, so the minimum of an extension applies only while the client is open.
  */
 public final class SemaLockProvider implements ExtensibleLockProvider {
-    private static final Duration DEFAULT_TTL = Duration.ofSeconds(30);
-
     private final Sema sema;
     private final String prefix;
     /** Returns the TTL for a job's lockAtMostFor. */
     private final UnaryOperator<Duration> ttl;
 
-    /** Like {@link #SemaLockProvider(Sema, String, Duration)}, with a TTL of 30 s. */
+    /**
+     * Creates a provider whose TTL is each job's {@code lockAtMostFor}, but at least 100 ms and at most 7 days. No
+     * outage lets another run start within that time. A lock's name is the prefix followed by ShedLock's name.
+     *
+     * <p>The client renews the lock every third of the TTL. A crash therefore blocks the job for up to one TTL from the
+     * crash, and not from the job's start. An extension sends no request and keeps the TTL, so beyond the original
+     * {@code lockAtMostFor}, the lock depends on those renewals.
+     */
     public SemaLockProvider(Sema sema, String prefix) {
-        this(sema, prefix, DEFAULT_TTL);
+        this(SemaLockProvider::nearestValidTtl, sema, prefix);
     }
 
     /**
      * Creates a provider whose locks have the given {@linkplain NamedLock#ttl TTL}. A crash blocks a job for only that
-     * long, but an outage of more than half the TTL can cost a running job its lock. A lock's name is the prefix
-     * followed by ShedLock's name.
+     * long, but an outage of more than half the TTL can cost a running job its lock, so every job must check its
+     * {@linkplain #currentHold hold}. A lock's name is the prefix followed by ShedLock's name.
      */
     public SemaLockProvider(Sema sema, String prefix, Duration ttl) {
         this(lockAtMostFor -> ttl, sema, prefix);
@@ -47,19 +52,12 @@ public final class SemaLockProvider implements ExtensibleLockProvider {
         this.sema = Objects.requireNonNull(sema, "sema");
         this.prefix = Objects.requireNonNull(prefix, "prefix");
         this.ttl = ttl;
-        namedLock("x", DEFAULT_TTL); // rejects an invalid prefix or TTL at startup, and not when the first job is due
+        namedLock("x", Duration.ZERO); // rejects an invalid prefix or TTL at startup, before the first job is due
     }
 
-    /**
-     * Returns a provider whose TTL is each job's {@code lockAtMostFor}, but at least 100 ms and at most 7 days. No
-     * outage lets another run start within that time. A lock's name is the prefix followed by ShedLock's name.
-     *
-     * <p>The client renews the lock every third of the TTL. A crash therefore blocks the job for up to one TTL from the
-     * crash, and not from the job's start. An extension sends no request and keeps the TTL, so beyond the original
-     * {@code lockAtMostFor}, the lock depends on those renewals.
-     */
+    /** The same as {@link #SemaLockProvider(Sema, String)}. */
     public static SemaLockProvider withJobTtl(Sema sema, String prefix) {
-        return new SemaLockProvider(SemaLockProvider::nearestValidTtl, sema, prefix);
+        return new SemaLockProvider(sema, prefix);
     }
 
     /**

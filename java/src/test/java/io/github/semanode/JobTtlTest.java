@@ -23,7 +23,7 @@ class JobTtlTest extends VirtualTimeFixture {
     private static final long MINUTE = 60_000;
     private static final Duration HOUR = Duration.ofHours(1);
 
-    private final SemaLockProvider provider = SemaLockProvider.withJobTtl(sema, "jobs/");
+    private final SemaLockProvider provider = new SemaLockProvider(sema, "jobs/");
     private final String job = LocalCluster.uniqueName();
 
     @AutoClose
@@ -92,8 +92,8 @@ class JobTtlTest extends VirtualTimeFixture {
     }
 
     @Test
-    void constructorKeepsItsShortTtlAndLogsALossOnceWhileTheJobRuns() {
-        Run run = start(new SemaLockProvider(sema, "jobs/"));
+    void explicitTtlAppliesAndALossIsLoggedOnceWhileTheJobRuns() {
+        Run run = start(new SemaLockProvider(sema, "jobs/", Duration.ofSeconds(30)));
         assertHeldUntil(run.hold(), LEASE);
         losses.await();
         assertThat(arrived(RELEASE)).isEmpty();

@@ -84,7 +84,7 @@ class SessionsTest extends VirtualTimeFixture {
 
     @Test
     void providerWorksAgainAndItsEarlierJobStaysLost() {
-        SemaLockProvider provider = new SemaLockProvider(sema, "jobs/");
+        SemaLockProvider provider = new SemaLockProvider(sema, "jobs/", Duration.ofSeconds(30));
         SimpleLock lost = startJob(provider);
         Session failed = LoopFault.TIMER.inject(sema);
         Await.until("the loop has exited", failed.loop().eventLoop()::isTerminated);
