@@ -8,9 +8,12 @@ import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Flow;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Test;
+import reactor.core.publisher.Flux;
+import reactor.core.publisher.Mono;
 
 class BlockTest extends RealNodeFixture {
     @Test
@@ -91,6 +94,19 @@ class BlockTest extends RealNodeFixture {
         work.complete("done");
         CompletableFuture<String> finished = lock.call(hold -> work);
         assertThat(finished).isSameAs(work);
+    }
+
+    @Test
+    void blockMustNotReturnAPublisher() throws Exception {
+        Flow.Publisher<String> flow = subscriber -> {};
+        for (Object publisher : List.of(Mono.just(1), Flux.range(0, 3).map(String::valueOf), flow)) {
+            assertThatThrownBy(() -> lock.call(hold -> publisher))
+                    .isInstanceOf(InvalidRequestException.class)
+                    .hasMessageContainingAll("reactive publisher", "use callAsync");
+        }
+        List<Integer> finished =
+                lock.call(hold -> Flux.range(0, 2).collectList().block());
+        assertThat(finished).containsExactly(0, 1);
     }
 
     @Test
