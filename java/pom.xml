@@ -79,7 +79,7 @@
       <version>${shedlock.version}</version>
       <optional>true</optional>
     </dependency>
-    <!-- For SemaTransactions. A program that uses it brings its own version. -->
+    <!-- For SemaTransactions and EnclosingTransaction. A program that uses it brings its own version. -->
     <dependency>
       <groupId>org.springframework</groupId>
       <artifactId>spring-tx</artifactId>
