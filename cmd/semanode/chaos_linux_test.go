@@ -42,6 +42,7 @@ func TestChaosExitCodes(t *testing.T) {
 	}{
 		{"no lock", "true", "sleep 600", "1s", exitInconclusive, "no worker took a lock"},
 		{"no check", "", "sleep 600", "1s", exitInconclusive, "pass --check"},
+		{"check passes without work", "true", "sleep 600", "1s", exitInconclusive, "before the workers started"},
 		{"check fails in an inconclusive run", "echo wrong total; exit 5", "sleep 600", "1s", exitFailed, "wrong total"},
 		{"missing check", "./no-such-check", "sleep 600", "1h", exitNotRun, "no-such-check"},
 		{"missing check with arguments", "no-such-check -v", "sleep 600", "1s", exitNotRun, "could not run the check"},
@@ -123,5 +124,21 @@ func TestChaosLeavesNoProcessBehind(t *testing.T) {
 			}
 			waitUntilGone(t, all)
 		})
+	}
+}
+
+func TestChaosIgnoresLocksOfTheCheck(t *testing.T) {
+	t.Parallel()
+	check := `"$PROGRAM" acquire audit --ttl 1h >> "$GRANT" <> "$INPUT"; false`
+	grant := filepath.Join(t.TempDir(), "grant")
+	input := filepath.Join(t.TempDir(), "input") // stays open; see asWorker
+	must(t, syscall.Mkfifo(input, 0o600))
+	env := []string{"PROGRAM=" + os.Args[0], "GRANT=" + grant, "INPUT=" + input}
+	got := startEnv(t, env, "chaos", "--duration", "1s", "--check", check, "-o", "json", "--", "sleep", "600").result()
+	acquired, err := os.ReadFile(grant)
+	must(t, err)
+	expectContains(t, string(acquired), "ACQUIRED")
+	if !strings.Contains(got.stdout, "no worker took a lock") || strings.Contains(got.stdout, "audit") {
+		t.Errorf("the report counts the check's lock: %+v", got)
 	}
 }

@@ -5,10 +5,16 @@ import (
 	"slices"
 )
 
+const passesWithoutWorkAdvice = "the check passed before the workers started: reset the data before each run, " +
+	"and make the check fail if no work was done"
+
 // advice returns the reasons why the run is inconclusive.
 func (r *run) advice() (all []string) {
 	if r.check == "" {
 		all = append(all, "nothing checked the result: pass --check with a command that tests your invariant")
+	}
+	if r.passesWithoutWork {
+		all = append(all, passesWithoutWorkAdvice)
 	}
 	if r.grants == 0 {
 		return append(all, "no worker took a lock: make the program take its endpoints from $SEMANODE_ENDPOINTS "+
@@ -58,7 +64,7 @@ func (r *run) faultAdvice(t tally) string {
 // caveats returns what a pass does not show.
 func (rep report) caveats() []string {
 	all := []string{"a pause rarely hits a short gap, such as between a check of the lock and a write: sleep there",
-		"the check ran only once, so it can miss a stale write that was overwritten, unless it checks an append-only log"}
+		"the check saw only the final data, so it can miss a stale write that was overwritten, unless it checks an append-only log"}
 	for _, c := range rep.Names {
 		if !c.Released && c.Overlapping+c.Sequential > 0 {
 			all = append(all, fmt.Sprintf("%q was never released, so the pauses may have missed the work: keep its holder busy", c.Name))

@@ -72,7 +72,7 @@ func TestPassNeedsPausesOfBothKindsForEveryContendedGroup(t *testing.T) {
 		texts := []string{`"job" needs 3 pauses of each kind`}
 		if job.Overlapping >= 3 && job.Sequential >= 3 {
 			code = 0
-			texts = []string{`"leader" was never released`, "only once"}
+			texts = []string{`"leader" was never released`, "only the final data"}
 		}
 		err := r.conclude(nil)
 		wrongCode := err != nil && exit.Code(err) != code
