@@ -21,6 +21,9 @@ func (r *run) advice() (all []string) {
 			"(in Go, client.FromEnv), or increase --duration",
 			`with a Redis library, each worker must start its own "semanode redis-gateway"; test an embedded node with package testcluster`)
 	}
+	if r.stuck != "" {
+		all = append(all, r.stuck)
+	}
 	lacksFaults := slices.ContainsFunc(r.report.Faults, tally.isUnproven)
 	for _, t := range r.report.Faults {
 		if t.isUnproven() {

@@ -18,7 +18,7 @@ import (
 
 // surveyOf returns a run that has seen all locks of a cluster.
 func surveyOf(t *testing.T, c *client.Client, ignore ...string) *run {
-	r := &run{client: c, surveyed: time.Now().Add(-time.Hour), groups: newGroups(ignore)}
+	r := &run{life: t.Context(), client: c, surveyed: time.Now().Add(-time.Hour), groups: newGroups(ignore)}
 	r.survey(t.Context())
 	return r
 }
