@@ -44,7 +44,7 @@ func (r *run) runCheck(limit time.Duration) (*checkResult, error) {
 	case <-time.After(limit):
 		err = fmt.Errorf("the check did not finish within %v", limit)
 	}
-	code := tree.Close(0)
+	code := tree.Close()
 	if code == exit.NotFound || code == exit.NotExecutable {
 		err = fmt.Errorf("the shell could not run the check (exit code %d)", code)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/text/shellquote"
 )
 
 // state returns the state of a process as /proc shows it, or "Z" if it has exited.
@@ -75,7 +76,7 @@ func TestTreeSignalsAllDescendantsAndNoOtherProcess(t *testing.T) {
 	tree.Resume(0)
 	waitForStates(t, pids, "S")
 	tree.Pause()
-	if code := tree.Close(0); code != 128+9 {
+	if code := tree.Close(); code != 128+9 {
 		t.Errorf("exit code %d, want that of SIGKILL", code)
 	}
 	waitForStates(t, pids, "Z")
@@ -85,14 +86,14 @@ func TestTreeSignalsAllDescendantsAndNoOtherProcess(t *testing.T) {
 // A child that ran until the end of the scan would finish a short section, and release its lock.
 func TestTreePausesChildOfScriptWithoutScan(t *testing.T) {
 	tree, _, pids := startScript(t, `sleep 600 & echo $!; echo $$; wait`, 2)
-	defer tree.Close(0)
+	defer tree.Close()
 	tree.pauseGroup()
 	waitForStates(t, pids, "T")
 }
 
 func TestTreeResumesChildrenFirst(t *testing.T) {
 	tree, out, pids := startScript(t, `trap 'cut -d " " -f 3 /proc/$!/stat; echo done' CONT; sleep 600 & echo $!; echo $$; wait; wait`, 2)
-	defer tree.Close(0)
+	defer tree.Close()
 	tree.Pause()
 	waitForStates(t, pids, "T")
 	tree.Resume(200 * time.Millisecond)
@@ -102,9 +103,47 @@ func TestTreeResumesChildrenFirst(t *testing.T) {
 	}
 }
 
-func TestTreeCloseLetsCommandCleanUp(t *testing.T) {
-	tree, _, _ := startScript(t, `trap 'exit 7' TERM; echo $$; while :; do sleep 0.05; done`, 1)
-	if code := tree.Close(testutil.Timeout); code != 7 {
-		t.Errorf("exit code %d, want 7 from the handler of SIGTERM", code)
+func TestTerminateSignalsTheGroupOfAScript(t *testing.T) {
+	server := `trap 'sleep 0.1; echo saved; exit' TERM; echo $$; while :; do sleep 0.05; done`
+	tree, out, _ := startScript(t, "sh -c "+shellquote.Quote(server)+" & wait", 1)
+	testutil.Must(t, tree.Terminate(testutil.Timeout))
+	tree.Close()
+	if !strings.Contains(out.String(), "saved") {
+		t.Errorf("the script's server did not clean up: %q", out)
+	}
+}
+
+// startProgram starts a script that ends with "exec sleep", and waits until that program has replaced the shell.
+func startProgram(t *testing.T, script string) (tree *Tree, pids []int) {
+	t.Helper()
+	tree, _, pids = startScript(t, script, 1)
+	t.Cleanup(func() { tree.Close() })
+	testutil.Until(t, "the shell has been replaced", func() bool {
+		command, _ := readProcess(tree.cmd.Process.Pid)
+		return command.name == "sleep"
+	})
+	if isShell(tree.cmd.Process.Pid) {
+		t.Skip("sleep is part of the shell's executable")
+	}
+	return tree, pids
+}
+
+func TestTerminateSignalsOnlyTheFirstProcessOfAProgram(t *testing.T) {
+	tree, children := startProgram(t, `sleep 600 & echo $!; exec sleep 600`)
+	if err := tree.Terminate(testutil.Timeout); err == nil || !strings.Contains(err.Error(), "start them with exec") {
+		t.Errorf("got %v, want an error about the remaining child", err)
+	}
+	waitForStates(t, children, "S")
+}
+
+func TestTerminateSucceedsIfTheProgramExits(t *testing.T) {
+	tree, _ := startProgram(t, `echo $$; exec sleep 600`)
+	testutil.Must(t, tree.Terminate(testutil.Timeout))
+}
+
+func TestTerminateReportsIgnoredSignal(t *testing.T) {
+	tree, _ := startProgram(t, `trap '' TERM; echo $$; exec sleep 600`)
+	if err := tree.Terminate(time.Millisecond); err == nil || !strings.Contains(err.Error(), "did not stop within 1ms") {
+		t.Errorf("got %v, want an error about the time limit", err)
 	}
 }
