@@ -28,6 +28,7 @@ func TestChaosUsageErrors(t *testing.T) {
 	for args, want := range map[string]string{
 		"": "missing command", "--workers 1 true": "2 to 32", "--duration 1ms true": "1s or more",
 		"--faults pause,crash true": "pause,partition,kill", "--faults= true": "pause,partition,kill",
+		"--faults none,pause true": "all, none, or some of",
 	} {
 		expectContains(t, semanode(t, append([]string{"chaos"}, strings.Fields(args)...)...).mustFail(t, exitUsage), want)
 	}

@@ -16,6 +16,9 @@ func (r *run) advice() (all []string) {
 	if r.passesWithoutWork {
 		all = append(all, passesWithoutWorkAdvice)
 	}
+	if len(r.report.Faults) == 0 {
+		all = append(all, "no fault was injected: remove --faults none")
+	}
 	if r.grants == 0 {
 		return append(all, "no worker took a lock: make the program take its endpoints from $SEMANODE_ENDPOINTS "+
 			"(in Go, client.FromEnv), or increase --duration",
@@ -62,6 +65,14 @@ func (r *run) faultAdvice(t tally) string {
 		return fmt.Sprintf("the run ended first; use a shorter TTL, take locks more often, reduce this machine's load, or use --duration %v",
 			2*max(timeNeeded(r.faults, r.ttl), r.limit()))
 	}
+}
+
+// failureAdvice returns how to find the cause of a failed check.
+func (r *run) failureAdvice() string {
+	if len(r.report.Faults) == 0 {
+		return "no fault was injected, so look for work outside the lock, such as a commit after the release"
+	}
+	return fmt.Sprintf("to repeat the fault schedule, add --seed %d; to see whether the failure needs a fault, use --faults none", r.seed)
 }
 
 // caveats returns what a pass does not show.

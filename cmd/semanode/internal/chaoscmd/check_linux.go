@@ -28,6 +28,9 @@ func (r *run) runControl() {
 func (r *run) checkData() (err error) {
 	r.printf("running the check")
 	r.report.Check, err = r.runCheck(checkLimit)
+	if err == nil && r.report.Check.ExitCode != 0 {
+		r.noteCitedTokens(r.report.Check.Output)
+	}
 	return err
 }
 

@@ -42,6 +42,7 @@ func TestReportNamesUntriedClosingFaults(t *testing.T) {
 		"kill,outage":    "not tried: restart;",
 		"all,restart":    "not tried: outage;",
 		"restart,outage": "",
+		"none":           "not tried: outage and restart;",
 	} {
 		names, err := parseFaults(list)
 		testutil.Must(t, err)
