@@ -131,6 +131,16 @@ export function checkCampaign(name: string, options: CampaignOptions): void {
   acquireRequest(name, options, "", 0);
 }
 
+/** Rejects an observable, as of RxJS, whose work starts only when a subscriber arrives after the release. */
+export function checkResult(result: unknown): void {
+  const key = (Symbol as { observable?: symbol }).observable ?? "@@observable";
+  if (result instanceof Object && key in result) {
+    throw new InvalidRequestError(
+      "an observable would run after withLock has released the lock: await it in the function, as with lastValueFrom",
+    );
+  }
+}
+
 export function checkWork(method: string, work: unknown, extra: unknown, leading = "a name"): void {
   const followedByArgument = Boolean(extra) && work !== extra;
   if (typeof work !== "function" || followedByArgument) {

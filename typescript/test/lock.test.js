@@ -119,6 +119,19 @@ describe("a lock", { concurrency: true, timeout }, () => {
     }
   });
 
+  it("rejects an observable as the result, and is released", async () => {
+    class Observable {
+      "@@observable"() {
+        return this;
+      }
+    }
+    for (const work of [() => new Observable(), async () => new Observable()]) {
+      await assert.rejects(client.withLock("observable", { wait: 0 }, work), InvalidRequestError);
+    }
+    const subscribable = { subscribe() {} }; // such as a Redis client
+    assert.equal(await client.withLock("observable", () => subscribable), subscribable);
+  });
+
   it("warns at once about a wait for itself, which can still succeed", async (t) => {
     const warnings = [];
     t.mock.method(process, "emitWarning", (text) => text.includes('"nested/warn" is requested') && warnings.push(text));
