@@ -17,7 +17,7 @@ from typing import Any, ParamSpec, Protocol, TypeVar, cast
 from semanode import _arguments, _decorator
 from semanode._arguments import Seconds
 from semanode._backend import Request
-from semanode._blocks import _caller, _offload, _pending, _statement
+from semanode._blocks import _caller, _executor, _offload, _pending, _statement
 from semanode._blocks._caller import Caller, Entry, Scope
 from semanode._blocks._cancel import CancelOnLoss
 from semanode._blocks._deadlock import Enclosing
@@ -85,7 +85,8 @@ class Lock:
     may have held the lock in the meantime. A revocation and the end of the maximum hold time are reported in the same
     ways, as `LockRevoked`.
 
-    In a coroutine, run blocking work with `to_thread`. The thread of `asyncio.to_thread` would outlast a cancelled block.
+    If a task is cancelled while it waits for `asyncio.to_thread` or `run_in_executor`, its block ends, but the lock stays
+    held until that thread returns. Prefer `to_thread`, which also notifies the thread that it must stop.
     """
 
     def __init__(self, client: _Client, options: Options) -> None:
@@ -248,12 +249,7 @@ class Lock:
         another task took with `acquire()` are not among the locks that this call keeps.
         """
         own = self._entry()
-        caller = Caller.current()
-        entries = []
-        for entry in _caller.in_context():
-            # A worker inherits the context of its dispatcher, which includes the permits of other workers.
-            if entry is own or entry.enclosing_names or entry.caller == caller:
-                entries.append(entry)
+        entries = _caller.kept_by_threads()
         if own not in entries:
             entries.append(own)
         return await _offload.Work(entries, partial(function, *args, **kwargs)).run()
@@ -442,6 +438,8 @@ class Lock:
             lease.session.blocks[lease] = entry.caller.runner
         self._entries[entry] = None
         entry.activate()
+        if task := entry.caller.task:
+            _executor.observe(task.get_loop())
         if not entry.frame:
             self._outsiders.discard(Scope.current())
 
@@ -488,6 +486,8 @@ class Lock:
     def _close(self, entry: Entry, *, blocking: bool = False, resume: bool = False) -> Promise[bool]:
         """End an entry. The last one of a lease releases it, or undoes its acquire if no work has run."""
         lease = entry.lease
+        if entry.jobs:
+            _executor.keep_for_jobs(entry)
         was_last = entry.close()
         if not was_last:
             closed = DONE

@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 
-from semanode._blocks import _caller
+from semanode._blocks import _caller, _executor
 from semanode._blocks._cancel import CancelOnLoss
 from semanode._errors import InvalidRequest, LockLost, StaleToken
 from semanode._lock import Lock, _abandon_if_closed
@@ -101,6 +101,7 @@ class Term:
         except (SystemExit, KeyboardInterrupt, GeneratorExit):
             raise
         except BaseException as error:
+            _executor.keep_for_jobs(self._entry)  # the error is no longer visible when the term ends
             if not self._is_expected(error):
                 _log.log(logging.ERROR, self._wording.fill("{subject} %r: {function} has failed"), name, error=error)
         self._log_loss()  # `lead` may notice a loss before the I/O thread does

@@ -8,6 +8,7 @@ import sys
 import threading
 import weakref
 from collections.abc import Callable, Sequence
+from concurrent.futures import Future
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from functools import cache
@@ -124,6 +125,8 @@ class Entry:
     """The work is committed, so the end of the entry logs a loss instead of raising it."""
     candidates: tuple[str, ...] = ()
     """The members of a pool, any of which the lease may come to hold."""
+    jobs: dict[Future[Any], asyncio.Future[Any]] = field(default_factory=dict)
+    """The unfinished jobs that `run_in_executor` has started under the entry, each with the future that it returned."""
     earlier_error: BaseException | None = field(default_factory=sys.exception)
     """The error that the caller was handling when the entry began, as in a retry. It is not about this entry."""
 
@@ -181,6 +184,13 @@ def in_context() -> list[Entry]:
     if entries and in_inherited_context():  # a pool thread also works for other callers than the one that started it
         return [entry for entry in entries if entry.caller.thread is Caller.current().thread]
     return entries
+
+
+def kept_by_threads() -> list[Entry]:
+    """Return the entries of the current context that protect the work which the caller passes to a thread."""
+    caller = Caller.current()
+    # A worker inherits the context of its dispatcher, which includes the permits of other workers.
+    return [entry for entry in in_context() if entry.enclosing_names or entry.caller == caller]
 
 
 def outlived(lock: object) -> bool:

@@ -6,6 +6,7 @@ import asyncio
 import logging
 import math
 from collections.abc import Awaitable, Callable
+from concurrent.futures import Future
 from dataclasses import replace
 from functools import partial
 from typing import Any, Protocol
@@ -70,6 +71,8 @@ class Lease:
     """Why the holder must stop although its lease is still valid. Renewal continues until it is rejected."""
     _maximum = math.inf
     """The time of `_clock.now` at which the maximum hold time ends."""
+    _jobs: tuple[Future[Any], ...] = ()
+    """The release waits for these jobs."""
     _dismissed = False
     _released = False
     _release_confirmed = False
@@ -350,6 +353,10 @@ class Lease:
 
     # Releasing.
 
+    def keep_for(self, job: Future[Any]) -> None:
+        """Make `release` take effect only when the job is done."""
+        self._jobs += (job,)
+
     def release(self, *, blocking: bool = False, resume: bool = False) -> Promise[bool]:
         """Stop renewal and release the lock. `was_intact` is valid once the promise is done.
 
@@ -358,6 +365,10 @@ class Lease:
         if self.acquired.inherited:
             self._released = True
             return DONE
+        for job in self._jobs:
+            if not job.done():
+                self._release_after(job)
+                return DONE
         self._read_clock()  # for the last time, because time after the release does not count
         self._released = True
         is_first_call = self._releasing.acquire(False)
@@ -376,6 +387,17 @@ class Lease:
         self.ended.resolve(False)
         self._loop.failed.unsubscribe(self._end_without_loop)
         return DONE
+
+    def _release_after(self, job: Future[Any]) -> None:
+        must_stop = self.lost
+        self.ended.resolve(must_stop)  # the job itself may be waiting for the end of the block
+        self.on_renewal = Lease._warn_of_job
+        job.add_done_callback(lambda _: self.release())
+
+    def _warn_of_job(self) -> None:
+        self.on_renewal = None
+        text = "%r stays held, because a thread that its block has started still runs: make it return, or set at_most"
+        _log.log(logging.WARNING, text, self.request.name)
 
     def _release_directly(self, tried: DirectTry) -> None:
         fast_path = self.session.fast_path

@@ -1,0 +1,388 @@
+"""A lock stays held while a thread runs whose result its block no longer waits for."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from importlib.util import find_spec
+
+import pytest
+from support import PATIENCE, eventually, output_of
+
+import semanode
+from semanode.testing import FakeCluster
+
+TTL = 3600
+
+
+class Step:
+    """Blocking work that lasts until `finish` is set."""
+
+    def __init__(self):
+        self.started = threading.Event()
+        self.finish = threading.Event()
+
+    def __call__(self, *_):
+        self.started.set()
+        self.finish.wait(2 * PATIENCE)
+
+    async def start(self):
+        await eventually(self.started.is_set, "the thread starts")
+
+
+@pytest.fixture
+async def step():
+    step = Step()
+    yield step
+    step.finish.set()
+
+
+@pytest.fixture
+def fake():
+    return FakeCluster()
+
+
+async def is_held(fake):
+    """Report whether the lock is still held after time for a release, and for an expiry."""
+    client = fake.client()
+    for _ in range(5):
+        await client.get("a")
+    fake.advance(3 * TTL)
+    return not (await client.get("a")).free
+
+
+async def assert_held_until_return(fake, step):
+    assert await is_held(fake)
+    step.finish.set()
+    await fake.client().wait_until_free("a", wait=PATIENCE)
+
+
+async def cancel(task):
+    task.cancel()
+    await asyncio.wait([task])
+
+
+async def under_lock(lock, work):
+    with suppress(semanode.LockLost):
+        async with lock:
+            await work()
+
+
+async def in_own_executor(function):
+    executor = ThreadPoolExecutor(1)
+    wait = asyncio.get_running_loop().run_in_executor(executor, function)
+    executor.shutdown(wait=False)
+    await wait
+
+
+async def in_gather(function):
+    await asyncio.gather(asyncio.to_thread(function))
+
+
+async def in_task_group(function):
+    async with asyncio.TaskGroup() as group:
+        group.create_task(asyncio.to_thread(function))
+
+
+async def in_shield(function):
+    await asyncio.shield(asyncio.to_thread(function))
+
+
+async def in_asgiref(function):
+    await pytest.importorskip("asgiref.sync").sync_to_async(function)()
+
+
+FORMS = [asyncio.to_thread, in_own_executor, in_gather, in_task_group, in_shield]
+if find_spec("asgiref"):
+    FORMS.append(in_asgiref)
+
+
+@pytest.mark.parametrize("offload", FORMS)
+async def test_cancelled_block_keeps_its_lock_until_the_thread_returns(fake, step, offload):
+    task = asyncio.create_task(under_lock(fake.client().lock("a", ttl=TTL), lambda: offload(step)))
+    await step.start()
+    await cancel(task)
+    await assert_held_until_return(fake, step)
+
+
+async def test_revoked_block_keeps_its_lock(fake, step):
+    task = asyncio.create_task(under_lock(fake.client().lock("a", ttl=TTL), lambda: asyncio.to_thread(step)))
+    await step.start()
+    fake.revoke("a", grace=100 * TTL)
+    await task
+    await assert_held_until_return(fake, step)
+
+
+async def test_block_that_catches_a_timeout_keeps_all_enclosing_locks(fake, step):
+    client = fake.client()
+    async with client.lock("a", ttl=TTL), client.lock("b", ttl=TTL):
+        wait = asyncio.create_task(asyncio.to_thread(step))
+        await step.start()
+        with suppress(TimeoutError):
+            await asyncio.wait_for(wait, 0)
+    assert not (await client.get("b")).free
+    await assert_held_until_return(fake, step)
+
+
+async def test_explicit_release_after_a_cancellation_waits_for_the_thread(fake, step):
+    async def work():
+        lock = fake.client().lock("a", ttl=TTL)
+        await lock.acquire_async()
+        try:
+            await in_shield(step)
+        finally:
+            await lock.release_async()
+
+    task = asyncio.create_task(work())
+    await step.start()
+    await cancel(task)
+    await assert_held_until_return(fake, step)
+
+
+@pytest.mark.parametrize("cause", ["close", "error"])
+async def test_leader_keeps_its_lock_until_the_thread_returns(fake, step, cause):
+    failed = asyncio.Event()
+
+    async def fail():
+        await step.start()
+        if cause == "error":
+            failed.set()
+            raise OSError("another step has failed")
+
+    async def lead(_):
+        await asyncio.gather(in_shield(step), fail())
+
+    async with fake.client().campaign("a", lead, ttl=TTL):
+        await step.start()
+        if cause == "error":
+            await failed.wait()
+            await is_held(fake)  # the term ends meanwhile
+    await assert_held_until_return(fake, step)
+
+
+async def test_close_waits_for_the_thread(fake, step):
+    client = fake.client()
+    task = asyncio.create_task(under_lock(client.lock("a", ttl=TTL), lambda: asyncio.to_thread(step)))
+    await step.start()
+    await cancel(task)
+    closed = asyncio.ensure_future(client.close(wait=None))
+    assert await is_held(fake) and not closed.done()
+    step.finish.set()
+    await closed
+    assert not await is_held(fake)
+
+
+async def test_thread_that_hangs_causes_a_warning(client, step, name, caplog):
+    task = asyncio.create_task(under_lock(client.lock(name, ttl=3), lambda: asyncio.to_thread(step)))
+    await step.start()
+    await cancel(task)
+    await eventually(lambda: f"{name!r} stays held" in caplog.text, "the warning is logged")
+
+
+# Other blocks release their locks at once.
+
+
+async def test_background_thread_of_a_successful_block_keeps_no_lock(fake, step):
+    async with fake.client().lock("a", ttl=TTL):
+        asyncio.get_running_loop().run_in_executor(None, step)
+        await step.start()
+    assert not await is_held(fake)
+
+
+async def test_failed_thread_keeps_no_lock(fake):
+    with pytest.raises(ZeroDivisionError):
+        async with fake.client().lock("a", ttl=TTL):
+            await asyncio.to_thread(divmod, 1, 0)
+    assert (await fake.client().get("a")).free
+
+
+@pytest.mark.parametrize("is_default", [False, True])
+async def test_job_that_has_not_started_keeps_no_lock(fake, step, is_default):
+    loop = asyncio.get_running_loop()
+    executor = ThreadPoolExecutor(1)
+    loop.set_default_executor(executor)
+    executor.submit(step)
+    calls = []
+    with suppress(TimeoutError):
+        async with fake.client().lock("a", ttl=TTL), asyncio.timeout(0):
+            await loop.run_in_executor(None if is_default else executor, calls.append, "late")
+    await fake.client().wait_until_free("a", wait=PATIENCE)
+    step.finish.set()
+    await asyncio.to_thread(int)
+    assert not calls
+
+
+@pytest.mark.parametrize("debug", [False, True])
+async def test_slow_name_lookup_keeps_no_lock(fake, step, debug, monkeypatch):
+    loop = asyncio.get_running_loop()
+    loop.set_debug(debug)
+    monkeypatch.setattr(socket, "getaddrinfo", step)
+    task = asyncio.create_task(under_lock(fake.client().lock("a", ttl=TTL), lambda: loop.getaddrinfo("slow", 80)))
+    await step.start()
+    await cancel(task)
+    assert not await is_held(fake)
+
+
+async def test_thread_that_waits_for_a_loss_ends_with_the_block(fake):
+    waiting = threading.Event()
+
+    def watch(lost):
+        waiting.set()
+        lost.wait(2 * PATIENCE)
+
+    async with fake.client().lock("a", ttl=TTL) as lock:
+        watcher = asyncio.create_task(asyncio.to_thread(watch, lock.lost))
+        await eventually(waiting.is_set, "the thread waits")
+        await cancel(watcher)
+    await fake.client().wait_until_free("a", wait=PATIENCE)
+
+
+async def test_wrapper_of_another_library_stays_in_effect(fake, step):
+    loop = asyncio.get_running_loop()
+    run = loop.run_in_executor
+    calls = []
+    loop.run_in_executor = lambda *args: calls.append(args) or run(*args)
+    task = asyncio.create_task(under_lock(fake.client().lock("a", ttl=TTL), lambda: asyncio.to_thread(step)))
+    await step.start()
+    await cancel(task)
+    assert len(calls) == 1
+    await assert_held_until_return(fake, step)
+
+
+# Frameworks and instrumentation change global state, so each runs in a process of its own.
+
+PROGRAM = """
+    import threading
+    started, finish = threading.Event(), threading.Event()
+    SCOPE = dict(type="http", method="GET", path="/", query_string=b"", headers=[], server=("localhost", 80))
+    disconnected = asyncio.Event()
+    run = asyncio.run
+
+    def work():
+        started.set()
+        finish.wait(60)
+        print("thread returns")
+
+    async def until_started():
+        while not started.is_set():
+            await asyncio.sleep(0.005)
+
+    async def receive(messages=[dict(type="http.request")]):
+        if messages:
+            return messages.pop()
+        await disconnected.wait()
+        return dict(type="http.disconnect")
+
+    def interrupt():
+        holder.cancel()
+
+    async def send(message):
+        pass
+
+    async def locked(offload):
+        global holder
+        holder = asyncio.current_task()
+        async with client.lock("a"):
+            await offload(work)
+
+    async def request():
+        await locked(asyncio.to_thread)
+    %s
+    async def main():
+        task = asyncio.create_task(request())
+        await until_started()
+        interrupt()
+        successor = client.lock("a")
+        if not await successor.acquire_async(timeout=0.3):
+            assert holder.cancelling()
+            finish.set()
+            await successor.acquire_async()
+        print("successor starts")
+        finish.set()
+        await asyncio.wait([task])
+
+    run(main())
+"""
+
+DJANGO = """
+    import django.conf, django.core.asgi, django.urls
+    from asgiref.sync import sync_to_async
+
+    async def view(_):
+        await locked(lambda work: sync_to_async(work)())
+
+    def synchronous(get_response):
+        return lambda request: get_response(request)
+
+    interrupt = disconnected.set
+    urlpatterns = [django.urls.path("", view)]
+    django.conf.settings.configure(ROOT_URLCONF=__name__, MIDDLEWARE=%r)
+
+    async def request():
+        await django.core.asgi.get_asgi_application()(SCOPE, receive, send)
+"""
+
+FASTAPI = """
+    from fastapi import FastAPI
+    from fastapi.concurrency import run_in_threadpool
+    app = FastAPI()
+
+    @app.get("/")
+    async def endpoint():
+        await locked(%s)
+
+    async def request():
+        await app(SCOPE, receive, send)
+"""
+
+UVLOOP = """
+    from uvloop import run
+"""
+
+SENTRY = """
+    import sentry_sdk
+    from sentry_sdk.integrations.asyncio import AsyncioIntegration
+
+    async def request():
+        sentry_sdk.init(integrations=[AsyncioIntegration()], auto_enabling_integrations=False)
+        sentry_sdk.set_tag("request", "1")
+        await locked(asyncio.to_thread)
+
+    def work(work=work):
+        assert sentry_sdk.get_isolation_scope()._tags == {"request": "1"}
+        work()
+"""
+
+OPENTELEMETRY = """
+    from opentelemetry import baggage, context
+    from opentelemetry.instrumentation.threading import ThreadingInstrumentor
+    ThreadingInstrumentor().instrument()
+
+    async def request():
+        context.attach(baggage.set_baggage("request", "1"))
+        await locked(lambda work: asyncio.get_running_loop().run_in_executor(None, work))
+
+    def work(work=work):
+        assert baggage.get_baggage("request") == "1"
+        work()
+"""
+
+ENVIRONMENTS = {
+    "Django": ("django", DJANGO % []),
+    "Django with synchronous middleware": ("django", DJANGO % ["__main__.synchronous"]),
+    "FastAPI": ("fastapi", FASTAPI % "asyncio.to_thread"),
+    "FastAPI's thread pool": ("fastapi", FASTAPI % "run_in_threadpool"),
+    "uvloop": ("uvloop", UVLOOP),
+    "Sentry": ("sentry_sdk", SENTRY),
+    "OpenTelemetry": ("opentelemetry", OPENTELEMETRY),
+}
+
+
+@pytest.mark.parametrize(("module", "setup"), ENVIRONMENTS.values(), ids=ENVIRONMENTS)
+def test_successor_starts_after_the_thread(module, setup):
+    if not find_spec(module):
+        pytest.skip(f"needs {module}")
+    assert output_of(PROGRAM % setup, patience=4 * PATIENCE) == "thread returns\nsuccessor starts"
