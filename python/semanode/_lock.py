@@ -257,16 +257,16 @@ class Lock:
     # Explicit acquire and release.
 
     def acquire(self, blocking: bool = True, timeout: Seconds | None = None) -> bool:
-        """Acquire the lock. Return False if another holder had it for the whole wait.
+        """Acquire the lock, and return True. Without arguments, raise `LockHeld` after the `wait` of `Client.lock`.
 
-        `timeout` is the longest wait, as in `threading.Lock`, and -1 means no limit. The default is the `wait` of
-        `Client.lock`. With `blocking=False` the call does not wait.
+        As in `threading.Lock`, the call returns False for a busy lock only if it has a `timeout` or `blocking=False`.
+        `timeout` then replaces `wait`, and -1 means no limit.
         """
         wait = self._explicit_wait(blocking, timeout)
         try:
             self._enter(wait, None)
         except LockHeld as error:
-            if wait != 0 and isinstance(error, SelfDeadlock):
+            if _must_raise(error, blocking, timeout, wait):
                 raise
             return False
         return True
@@ -277,7 +277,7 @@ class Lock:
         try:
             await self._enter_async(wait, None)
         except LockHeld as error:
-            if wait != 0 and isinstance(error, SelfDeadlock):
+            if _must_raise(error, blocking, timeout, wait):
                 raise
             return False
         return True
@@ -588,6 +588,13 @@ class Template:
     def owner(self) -> str:
         """Return the owner of the locks in this process."""
         return self.options.request.owner or self.session().default_owner
+
+
+def _must_raise(error: LockHeld, blocking: bool, timeout: Seconds | None, wait: float | None) -> bool:
+    """Report whether `acquire` raises the error instead of returning False."""
+    may_ignore_result = blocking and timeout is None  # a `threading.Lock` would always return True
+    waited_for_itself = wait != 0 and isinstance(error, SelfDeadlock)
+    return may_ignore_result or waited_for_itself
 
 
 def _report_loss(entry: Entry) -> None:

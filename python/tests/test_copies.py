@@ -69,10 +69,10 @@ def test_forked_child_takes_new_client_id():
 def test_copies_exclude_each_other(cluster, name):
     original = Client(cluster.endpoints).lock(name, reentrant=True, wait=0)
     with copy.deepcopy(original):
-        assert not copy.deepcopy(original).acquire()
+        assert not copy.deepcopy(original).acquire(blocking=False)
 
     locks = [copy.deepcopy(original) for _ in range(8)]
     with ThreadPoolExecutor(len(locks)) as pool:
-        acquired = list(pool.map(lambda lock: lock.acquire(), locks))
+        acquired = list(pool.map(lambda lock: lock.acquire(blocking=False), locks))
     assert acquired.count(True) == 1
     locks[acquired.index(True)].release()

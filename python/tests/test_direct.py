@@ -217,7 +217,7 @@ async def test_failure_on_the_io_thread_closes_idle_direct_connections(failure: 
     """
     async with scripted(granted(1), released(1), failure, REFUSED, granted(2), released(2)) as (node, client):
         await asyncio.to_thread(cycle, client)
-        assert not await client.lock("a", wait=0).acquire_async()
+        assert not await client.lock("a").acquire_async(blocking=False)
         before = node.connections
         assert await asyncio.to_thread(cycle, client) == 2
         assert node.connections == before + 1 and general == ["acquire"]

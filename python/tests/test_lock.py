@@ -593,3 +593,18 @@ def test_invalid_wait_and_timeout_are_rejected(client: semanode.Client) -> None:
         client.lock("a", wait=-1)
     with pytest.raises(semanode.InvalidRequest, match="timeout"), client.lock("a", timeout=0):
         pass
+
+
+@pytest.mark.parametrize("wait", [0, 0.01])
+async def test_acquire_returns_false_only_if_the_call_has_a_limit(client: semanode.Client, wait: float) -> None:
+    """Programs that are written for `threading.Lock` ignore the result of a plain `acquire()`."""
+    held = held_elsewhere(client, "a")
+    lock = client.lock("a", wait=wait)
+    with pytest.raises(semanode.LockHeld):
+        lock.acquire()
+    with pytest.raises(semanode.LockHeld):
+        await lock.acquire_async()
+    for limit in ({"timeout": wait}, {"blocking": False}):
+        assert lock.acquire(**limit) is False
+        assert await lock.acquire_async(**limit) is False
+    held.release()

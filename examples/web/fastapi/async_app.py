@@ -22,8 +22,8 @@ app = FastAPI()
 async def locked(*names: str) -> AsyncIterator[semanode.Lock]:
     """Lock the names for a block whose writes are all fenced."""
     first, *others = set(names)
-    lock = client.lock(first, also=others, ttl=TTL, wait=5, at_most=60)
-    if not await lock.acquire_async():  # "async with" could cancel the commit
+    lock = client.lock(first, also=others, ttl=TTL, at_most=60)
+    if not await lock.acquire_async(timeout=5):  # "async with" could cancel the commit
         raise HTTPException(409, "Nothing was changed. Try again.")
     try:
         yield lock
