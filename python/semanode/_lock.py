@@ -19,7 +19,7 @@ from semanode._arguments import Seconds
 from semanode._backend import Request
 from semanode._blocks import _caller, _executor, _offload, _pending, _statement
 from semanode._blocks._caller import Caller, Entry, Scope
-from semanode._blocks._cancel import CancelOnLoss
+from semanode._blocks._cancel import CancelOnLoss, postpone_cancellation
 from semanode._blocks._deadlock import Enclosing
 from semanode._blocks._loss import LossEvent, call_on_loss
 from semanode._blocks._pending import PendingAcquire
@@ -83,7 +83,8 @@ class Lock:
     If the lock is lost, an `async with` block is cancelled and raises `LockLost`. A `with` block cannot be interrupted,
     so it should call `check`, or use `lost` or the `on_lost` callback. It raises `LockLost` at its end if another client
     may have held the lock in the meantime. A revocation and the end of the maximum hold time are reported in the same
-    ways, as `LockRevoked`.
+    ways, as `LockRevoked`. If a task learns of these from `check` or `lost`, it can clean up: its cancellation then waits
+    until the end of the current lease.
 
     If a task is cancelled while it waits for `asyncio.to_thread` or `run_in_executor`, its block ends, but the lock stays
     held until that thread returns. Prefer `to_thread`, which also notifies the thread that it must stop.
@@ -134,6 +135,7 @@ class Lock:
         if work := _offload.work_under(lease):
             work.check()
         if lease.lost:
+            postpone_cancellation(lease)
             raise lease.loss()
 
     def mark_done(self) -> None:

@@ -8,13 +8,13 @@ import logging
 import re
 import sqlite3
 import threading
-from contextlib import closing, suppress
+from contextlib import closing, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from support import PATIENCE, cut, eventually, output_of
+from support import PATIENCE, cut, eventually, output_of, wait_until
 
 import semanode
 from semanode import _assignment, _process_tag, _spread, fence
@@ -261,6 +261,57 @@ async def test_cleanup_is_not_cancelled(holder, notice, in_child, logged):
     await holder.start(parent if in_child else consume)
     await cleanup.check_completes(holder)
     assert not logged
+
+
+def revoke_unnoticed(holder):
+    """Revoke the lock while the event loop is blocked, so that the work reads the loss before it is cancelled."""
+    lease = holder.lock._entry().lease
+    holder.fake.revoke(holder.lock.name, grace=10 * TTL)
+    wait_until(lambda: lease.lost, "the client learns of the revocation")
+
+
+@pytest.mark.parametrize("notice", POLLS)
+@cases(REVOCATIONS)
+async def test_cleanup_after_polling_is_not_cancelled(holder, notice, logged):
+    steps = []
+
+    async def work(lock):
+        revoke_unnoticed(holder)
+        try:
+            await notice(lock)
+        finally:
+            await run_ready_callbacks()
+            await lock.to_thread(steps.append, "saved")
+
+    await holder.start(work)
+    await holder.finish()
+    assert steps == ["saved"]
+    assert not logged
+
+
+@pytest.mark.parametrize("nested", [False, True])
+@cases(["lock revocation"])
+async def test_work_that_ignores_a_polled_loss_is_cancelled_when_its_lease_ends(holder, nested, monkeypatch):
+    loop = asyncio.get_running_loop()
+    cleanup = Cleanup()
+
+    async def work(lock):
+        async with lock if nested else nullcontext():
+            revoke_unnoticed(holder)
+            assert lock.lost
+            try:
+                await forever()
+            finally:
+                await cleanup()
+
+    await holder.start(work)
+    assert not cleanup.began.is_set()
+    monkeypatch.setattr(loop, "time", lambda time=loop.time: time() + TTL * 0.99)
+    await run_ready_callbacks()
+    assert cleanup.began.is_set()
+    cleanup.may_end.set()
+    await holder.finish()
+    assert cleanup.completed
 
 
 @cases(["lock revocation", "lock loss"])
@@ -597,7 +648,8 @@ async def test_to_thread_warns_if_the_cancellation_interrupts_a_cleanup(name, lo
         async with fake.client().lock(name) as lock:
             try:
                 fake.revoke(name, grace=TTL)
-                lock.check()
+                assert not lock.owned()  # unlike check, this does not postpone the cancellation
+                raise lock._entry().lease.loss()
             finally:
                 await lock.to_thread(lock.check)
     assert is_skip_warning(logged)

@@ -94,7 +94,7 @@ async def _reenter(lock: semanode.Lock) -> None:
 async def _work(acquisition: Acquisition, leave: asyncio.Event) -> None:
     try:
         while not leave.is_set():
-            acquisition.check()  # only records the time: after a loss, the client has to cancel this task
+            acquisition.confirm()  # after a loss, the client has to cancel this task
             await asyncio.sleep(acquisition.interval)
     except asyncio.CancelledError:
         if acquisition.block == "graceful":

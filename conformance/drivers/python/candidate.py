@@ -70,7 +70,7 @@ class Candidate:
             raise
 
     def _work(self, term: Acquisition) -> None:
-        term.check()  # only records the time: the client has to notify the leader
+        term.confirm()  # the client has to notify the leader
         if self._must_fail.is_set():
             self._must_fail.clear()
             term.term_ended("failed")

@@ -64,6 +64,12 @@ class Acquisition:
         self._confirmed = now
         return True
 
+    def confirm(self) -> None:
+        """Record the time if the caller still holds the lock. Unlike `check`, this cannot postpone a cancellation."""
+        now = clock.now()
+        if self.lock.owned():
+            self._confirmed = now
+
     def _check_fails(self) -> bool:
         try:
             self.lock.check()

@@ -77,7 +77,7 @@ class _Call:
     def check(self) -> None:
         """Record the time if the lock is still held. The client has to notify the work of a loss."""
         now = clock.now()  # read first, so that a delay cannot make a correct client look late
-        if not self._lock.lost:
+        if self._lock.owned():  # reading `lost` would postpone the cancellation
             self._confirmed = now
 
     def ended(self) -> None:

@@ -1,7 +1,8 @@
 """Cancels the task of an asynchronous block when its lock is lost.
 
 The cancellation must arrive before the task can notice the loss in any other way. Otherwise the task would enter its
-`finally` clause first, and be cancelled there. It is therefore requested as early as possible, and only once.
+`finally` clause first, and be cancelled there. It is therefore requested as early as possible, and only once. A task
+that polls can still notice the loss first. Its cancellation then waits until the end of the current lease.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from semanode._runtime._promise import Promise
 class CancelOnLoss:
     """Cancels the task of an `async with` block when its lock is lost, in the manner of `asyncio.timeout`."""
 
-    __slots__ = ("_armed", "_earlier_cancellations", "_lease", "cancelled", "task")
+    __slots__ = ("_armed", "_earlier_cancellations", "_lease", "_timer", "cancelled", "task")
 
     def __init__(self, lease: Lease, task: asyncio.Task[Any]) -> None:
         self.task = task
@@ -29,6 +30,7 @@ class CancelOnLoss:
         self._lease = lease
         self._earlier_cancellations = task.cancelling()
         self._armed = True
+        self._timer: asyncio.TimerHandle | None = None
         lease.cancellers.append(self)
         lease.ended.subscribe(self._notify)
 
@@ -36,7 +38,19 @@ class CancelOnLoss:
     def is_cancelling(self) -> bool:
         return self.task.cancelling() > self._earlier_cancellations
 
+    @property
+    def is_postponed(self) -> bool:
+        return self._timer is not None and not self.cancelled
+
+    def postpone(self, until: float) -> None:
+        if self._timer is None and not self.cancelled:
+            self._timer = self.task.get_loop().call_at(until, self._cancel_now)
+
     def cancel(self) -> None:
+        if not self.is_postponed:
+            self._cancel_now()
+
+    def _cancel_now(self) -> None:
         if self._armed and not self.cancelled:
             self.cancelled = self.task.cancel(f"the lock {self._lease.request.name!r} was lost")
 
@@ -44,6 +58,8 @@ class CancelOnLoss:
         """End the block. Return True if the task was cancelled because of the loss, and for no other reason."""
         cancelled = self._armed and self.cancelled
         self._armed = False
+        if self._timer:
+            self._timer.cancel()
         self._lease.ended.unsubscribe(self._notify)
         with suppress(ValueError):  # an earlier call has removed it
             self._lease.cancellers.remove(self)
@@ -61,6 +77,21 @@ class CancelOnLoss:
         if loop is running_loop() and asyncio.current_task() is not self.task:
             _cancel_early(self._lease)
         _schedule(loop, partial(_cancel_blocks, self._lease))
+
+
+def postpone_cancellation(lease: Lease) -> None:
+    """Let a task that has just read a request to stop run its cleanup, for as long as its current lease lasts."""
+    if lease.lapsed:
+        return
+    if cancellers := _of_current_task(lease):
+        until = asyncio.get_running_loop().time() + lease.time_left
+        for canceller in cancellers:
+            canceller.postpone(until)
+
+
+def is_postponed(lease: Lease) -> bool:
+    """Report whether the calling task has read a request to stop, and has not been cancelled yet."""
+    return any(canceller.is_postponed for canceller in _of_current_task(lease))
 
 
 async def deliver_cancellation(lease: Lease) -> None:
@@ -117,6 +148,10 @@ def _cancel_blocks(lease: Lease) -> None:
 def _in_running_loop(lease: Lease) -> list[Canceller]:
     loop = running_loop()
     return [canceller for canceller in lease.cancellers.copy() if canceller.task.get_loop() is loop]
+
+
+def _of_current_task(lease: Lease) -> list[Canceller]:
+    return [canceller for canceller in _in_running_loop(lease) if canceller.task is asyncio.current_task()]
 
 
 def _schedule(loop: asyncio.AbstractEventLoop, callback: Callable[[], None]) -> None:

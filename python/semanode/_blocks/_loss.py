@@ -27,6 +27,12 @@ class LossEvent:
 
     def is_set(self) -> bool:
         """Report whether the lock is lost. This reads the clock, like `Lock.check`."""
+        is_set = self._is_set()
+        if is_set:
+            _cancel.postpone_cancellation(self._lease)
+        return is_set
+
+    def _is_set(self) -> bool:
         work = _offload.work_under(self._lease)
         return work.must_stop if work else self._lease.lost
 
@@ -41,10 +47,10 @@ class LossEvent:
 
         If the loss cancels the caller, as in an `async with` block, the cancellation is raised here.
         """
-        if not self.is_set():
+        if not self._is_set():
             await _cancel.wait_for_end(self._ended())
         await _cancel.deliver_cancellation(self._lease)
-        return self.is_set()
+        return self._is_set()
 
     def _ended(self) -> Promise[Any]:
         if work := _offload.work_under(self._lease):

@@ -36,6 +36,13 @@ class Canceller(Protocol):
     def is_cancelling(self) -> bool:
         """Whether the task has been cancelled in the block, for any reason."""
 
+    @property
+    def is_postponed(self) -> bool:
+        """Whether a postponed cancellation is pending."""
+
+    def postpone(self, until: float) -> None:
+        """Cancel the task at this time of its event loop, and not before. Only the first call counts."""
+
     def cancel(self) -> None:
         """Cancel the task, at most once. Only the thread of its event loop may call this."""
 
@@ -130,12 +137,17 @@ class Lease:
         return self._lapsed or self.acquired.inherited
 
     @property
+    def time_left(self) -> float:
+        """The seconds until the lease lapses, unless it is renewed."""
+        assert self.grant
+        return self.grant.since + self._duration - _clock.now()
+
+    @property
     def still_held(self) -> bool:
         """Whether no other client can have the lock yet. Unlike `lost`, it ignores the wind-down and requests to stop."""
-        assert self.grant
         if self.gone or self.inherited or self._released:
             return False
-        return _clock.now() < self.grant.since + self._duration + self.request.wind_down
+        return self.time_left + self.request.wind_down > 0
 
     @property
     def gone(self) -> bool:
