@@ -144,3 +144,27 @@ async def test_wrapper_that_starts_a_task_is_rejected(network: Network, client: 
         client.lock("a")(lambda: asyncio.ensure_future(work()))()
     await asyncio.sleep(0)
     assert network.free("a")
+
+
+def job(): ...
+
+
+async def async_job(): ...
+
+
+class Jobs:
+    def method(self): ...
+
+    @classmethod
+    def class_method(cls): ...
+
+
+@pytest.mark.parametrize("function", [job, async_job, with_wraps(job), Jobs().method, Jobs.class_method])
+@pytest.mark.parametrize("decorator", ["lock", "synchronized", "once"])
+def test_job_store_rejects_a_name_that_refers_to_the_plain_function(client, decorator, function) -> None:
+    background = pytest.importorskip("apscheduler.schedulers.background")
+    locked = getattr(client, decorator)("a", at_least=1)(function)
+    scheduled = background.BackgroundScheduler(timezone="UTC").add_job(locked)
+    with pytest.raises(ValueError, match="cannot be serialized"):
+        scheduled.__getstate__()
+    assert locked.__name__ == function.__name__

@@ -62,7 +62,7 @@ def recipe(text: str, guide: str) -> str:
     ],
     ids=["store", "pool"],
 )
-def test_apscheduler_locks_only_the_right_form(cluster: Nodes, name: str, tmp_path: Path, setup: str) -> None:
+def test_apscheduler_runs_a_saved_job_under_its_lock(cluster: Nodes, name: str, tmp_path: Path, setup: str) -> None:
     require(modules=["apscheduler", "sqlalchemy"])
     jobs = recipe("scheduler.add_job", "scheduled-jobs.md")
     jobs = jobs.replace("jobs/", name).replace("minute=0", "year=2999")  # the test starts each run
@@ -71,7 +71,7 @@ def test_apscheduler_locks_only_the_right_form(cluster: Nodes, name: str, tmp_pa
     for replica in "ab":
         command = [sys.executable, "-u", "app.py", replica]
         runs += subprocess.check_output(command, cwd=tmp_path, env=environment(), text=True, timeout=PATIENCE).split()
-    assert sorted(runs) == ["cleanup", "cleanup", "report"]
+    assert runs == ["report"]
 
 
 async def run_with_optional_lock(node: FakeNode, runs: list[str]) -> None:
