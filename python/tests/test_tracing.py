@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 import time
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 from types import SimpleNamespace
@@ -28,7 +29,7 @@ PAGE = Path(__file__).parents[2] / "docs/reference/metrics.md"
 FOR_COROUTINES = {
     "@contextmanager": "@asynccontextmanager",
     "def traced": "async def traced",
-    "with lock:": "async with lock:",
+    "with block as": "async with block as",
 }
 
 
@@ -51,16 +52,16 @@ class Wrapper:
         names = {"trace": tracers, "metrics": meters, "semanode": semanode, "time": time}
         names |= {"contextmanager": contextmanager, "asynccontextmanager": asynccontextmanager}
         exec(source, names)
-        self._traced = names["traced"]
+        self.traced = names["traced"]
 
     async def run(self, name, work, **options):
         lock = self.fake.client().lock(name, **options)
         if self._is_async:
-            async with self._traced(lock) as held:
+            async with self.traced(name, lock) as held:
                 return await asyncio.to_thread(work, held)
 
         def in_thread():
-            with self._traced(lock) as held:
+            with self.traced(name, lock) as held:
                 return work(held)
 
         return await asyncio.to_thread(in_thread)
@@ -118,3 +119,18 @@ async def test_failed_work_is_no_error_of_the_lock(wrapper):
         await wrapper.run("report", lambda _: 1 / 0)
     assert wrapper.result() == SimpleNamespace(name="report", failed=True, acquired=True, waits=1, errors=[])
     assert (await wrapper.fake.client().get("report")).free
+
+
+async def test_wrapper_does_not_let_a_loss_cancel_the_commit_of_the_fastapi_helper():
+    wrapper = Wrapper(is_async=True)
+    client = wrapper.fake.client()
+    guide = (PAGE.parents[1] / "guides/web.md").read_text("utf-8")
+    [helper] = re.findall(r"^@asynccontextmanager\nasync def locked.*?\n\n\n", guide, re.M | re.S)
+    names = {"asynccontextmanager": asynccontextmanager, "AsyncIterator": AsyncIterator, "semanode": semanode}
+    names |= {"client": client, "TTL": 3600}
+    exec(helper, names)
+
+    async with wrapper.traced("account", names["locked"]("account")) as lock:
+        wrapper.fake.revoke("account", grace=3600)
+        assert await lock.lost.wait_async()  # in a plain block, this raises the cancellation
+    assert wrapper.result() == SimpleNamespace(name="account", failed=False, acquired=True, waits=1, errors=[])
