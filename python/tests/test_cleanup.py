@@ -774,6 +774,36 @@ async def test_block_in_a_cancelled_anyio_scope_waits_for_the_checkpoint(block, 
     assert scope.cancelled_caught
 
 
+@pytest.mark.parametrize("block", ["client", "client.campaign(name, work)", "client.spread(name, ['0'], work)"])
+def test_collected_block_does_not_shield_another_task(block):
+    pytest.importorskip("anyio")
+    script = f"""
+        import anyio, gc, logging
+        logging.disable()
+        sys.unraisablehook = lambda _: None  # Python reports the forgotten task
+        gc.disable()
+
+        async def work(*_):
+            await asyncio.sleep(3600)
+
+        async def forgotten():
+            async with {block}:
+                await asyncio.Event().wait()
+
+        async def main():
+            asyncio.create_task(forgotten())
+            await asyncio.sleep(0)
+            with anyio.CancelScope() as scope:
+                gc.collect()
+                scope.cancel()
+                await anyio.sleep(5)
+            print(scope.cancelled_caught)
+
+        asyncio.run(main())
+    """
+    assert output_of(script, name="job") == "True"
+
+
 async def test_worker_waits_for_the_log_handlers_once(name, monkeypatch):
     """Each wait can block the event loop for seconds."""
     monkeypatch.setattr(_timeouts, "SPREAD_INTERVAL", 0.01)
