@@ -89,9 +89,11 @@ func TestConfigFromEnvReadsTokensAndTheProxySetting(t *testing.T) {
 	pkitest.Write(t, home+"/token", []byte(inFile))
 
 	cfg := configFrom(t, variables{"AUTH_TOKEN": `"` + inVariable + `"`, "USE_PROXY": "true"})
-	if cfg.Token != inVariable || !cfg.UseProxy {
-		t.Errorf("got %+v, want the token and the proxy", cfg)
+	if token, err := cfg.TokenSource(); err != nil || token != inVariable || !cfg.UseProxy {
+		t.Errorf("got the token %q (%v) in %+v, want that of the variable and the proxy", token, err, cfg)
 	}
+	wantNoToken(t, inVariable, cfg)
+	wantNoToken(t, inVariable, struct{ unexported client.Config }{cfg})
 	cfg = configFrom(t, variables{"AUTH_TOKEN": inVariable, "TOKEN_FILE": "~/token"})
 	testutil.Must(t, cfg.Validate())
 	if token, err := cfg.TokenSource(); err != nil || token != inFile || cfg.UseProxy {
