@@ -20,8 +20,8 @@ import (
 )
 
 // Behind a proxy or a tunnel, the address that the leader advertises can belong to another cluster in the client's own
-// network. A connection to an address that is known only from a hint therefore carries no call until it has reported the
-// same cluster ID as the endpoints.
+// network. A connection to an address that is known only from a hint therefore carries no call and no access token until it has
+// reported the same cluster ID as the endpoints.
 
 var (
 	errOtherCluster = errors.New("it belongs to another cluster")
@@ -284,10 +284,26 @@ func (c *clusterCheck) GetRequestMetadata(ctx context.Context, _ ...string) (map
 		*connection = c.connection
 		return nil, nil
 	}
-	if info, _ := credentials.RequestInfoFromContext(ctx); info.Method == healthv1.Health_Check_FullMethodName {
+	if isProbe(ctx) {
 		return nil, nil
 	}
 	return nil, c.await(ctx)
+}
+
+// isBypassed reports whether ctx belongs to an exempt request that is sent although the check has not passed.
+func (c *clusterCheck) isBypassed(ctx context.Context) bool {
+	isExempt := ctx.Value(connectionKey{}) != nil || isProbe(ctx)
+	if c == nil || !isExempt {
+		return false
+	}
+	c.nodes.mu.Lock()
+	defer c.nodes.mu.Unlock()
+	return !c.passed()
+}
+
+func isProbe(ctx context.Context) bool {
+	info, _ := credentials.RequestInfoFromContext(ctx)
+	return info.Method == healthv1.Health_Check_FullMethodName
 }
 
 // HandleConn resets the check for a new connection. gRPC opens one only when the previous one accepts no more calls.

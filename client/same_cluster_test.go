@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
@@ -311,6 +312,34 @@ func TestConfiguredEndpointsAreNotChecked(t *testing.T) {
 }
 
 func anyToken() (string, error) { return "token", nil }
+
+func TestUncheckedAddressGetsNoToken(t *testing.T) {
+	forHintScenes(t, func(s *hintScene) {
+		s.hinted.kill()
+		listener, _, err := listen(s.hinted.addr)
+		testutil.Must(s, err)
+		var methods sync.Map
+		foreign := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+			method, _ := grpc.MethodFromServerStream(stream)
+			methods.Store(method, true)
+			if len(metadata.ValueFromIncomingContext(stream.Context(), "authorization")) > 0 {
+				s.Errorf("%s carried the access token", method)
+			}
+			<-stream.Context().Done() // a silent server also gets probes
+			return stream.Context().Err()
+		}))
+		go func() { _ = foreign.Serve(listener) }()
+		s.Cleanup(foreign.Stop)
+
+		s.client = dialWith(s, client.Config{Endpoints: []string{s.endpoint.addr}, TokenSource: anyToken})
+		s.work()
+		for _, method := range []string{semav1.Sema_Status_FullMethodName, "/grpc.health.v1.Health/Check"} {
+			if _, ok := methods.Load(method); !ok {
+				s.Errorf("the address got no call of %s", method)
+			}
+		}
+	})
+}
 
 func TestClientWithTokenStaysAtLocalProxy(t *testing.T) {
 	forHintScenes(t, func(s *hintScene) {

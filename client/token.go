@@ -89,7 +89,8 @@ func readToken(path workdir.File) (string, error) {
 // tokenCredentials adds the token to calls. It implements [credentials.PerRPCCredentials].
 type tokenCredentials struct {
 	source   func() (string, error)
-	insecure bool // send the token even without TLS
+	insecure bool          // send the token even without TLS
+	check    *clusterCheck // nil for an endpoint
 }
 
 // newTokenCredentials returns nil if there is no token.
@@ -103,20 +104,23 @@ func newTokenCredentials(cfg Config) *tokenCredentials {
 	return nil
 }
 
-// option returns the dial option that adds the token to calls to addr.
-func (c *tokenCredentials) option(addr string) grpc.DialOption {
+// option returns the dial option that adds the token to calls to n.
+func (c *tokenCredentials) option(n *node) grpc.DialOption {
 	if c == nil {
 		return grpc.EmptyDialOption{}
 	}
-	host, _, err := net.SplitHostPort(addr)
+	host, _, err := net.SplitHostPort(n.addr)
 	local := err == nil && hostport.Loopback(host)
-	return grpc.WithPerRPCCredentials(&tokenCredentials{source: c.source, insecure: c.insecure || local})
+	return grpc.WithPerRPCCredentials(&tokenCredentials{source: c.source, insecure: c.insecure || local, check: n.check})
 }
 
 func (c *tokenCredentials) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
 	info, ok := credentials.RequestInfoFromContext(ctx)
 	if !c.insecure && (!ok || credentials.CheckSecurityLevel(info.AuthInfo, credentials.PrivacyAndIntegrity) != nil) {
 		return nil, unauthenticated(errors.New("refusing to send the access token over an unencrypted connection: use TLS"))
+	}
+	if c.check.isBypassed(ctx) { // the address may belong to another cluster
+		return nil, nil
 	}
 	token, err := c.source()
 	if err != nil {
