@@ -3,87 +3,27 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
+	"log/slog"
 	"net"
-	"strings"
-	"sync"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/host/workdir"
 	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/network/hostport"
-	"github.com/semanode/sema/internal/text/secret"
-	"github.com/semanode/sema/internal/text/textfile"
 	"github.com/semanode/sema/internal/wire"
-)
-
-const (
-	// tokenCacheTime is the minimum time between two reads of a token file.
-	tokenCacheTime = time.Second
-	// tokenGrace is how long the previous token is used while the file has no valid token.
-	tokenGrace = 10 * time.Second
 )
 
 // TokenFile returns a [Config.TokenSource] that reads the access token from a file, ignoring
 // surrounding white space. It caches the token for one second, so the file can be replaced at any
-// time. If the file has no valid token, for example while it is being written, the previous token
-// is used for up to ten seconds. A relative path is resolved when TokenFile is called. The program may
-// then change its working directory, or that directory may be renamed, but not both.
+// time. While the file is missing or invalid, the last valid token stays in use, and
+// [log/slog.Default] gets one warning. A relative path is resolved when TokenFile is called. The program
+// may then change its working directory, or that directory may be renamed, but not both.
 func TokenFile(path string) func() (string, error) {
-	f := &tokenFile{file: workdir.PinFile(path)}
-	return f.read
-}
-
-type tokenFile struct {
-	file workdir.File
-
-	mu        sync.Mutex
-	lastRead  time.Time // time of the last read
-	lastValid time.Time // time of the last read that found a valid token
-	token     string
-}
-
-func (f *tokenFile) read() (string, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if !f.lastRead.IsZero() && time.Since(f.lastRead) < tokenCacheTime {
-		return f.token, nil
-	}
-	token, err := readToken(f.file)
-	now := time.Now()
-	if err == nil {
-		f.token = token
-		f.lastRead = now
-		f.lastValid = now
-		return f.token, nil
-	}
-	if f.lastValid.IsZero() || now.Sub(f.lastValid) >= tokenGrace {
-		return "", err
-	}
-	f.lastRead = now
-	return f.token, nil
-}
-
-func readToken(path workdir.File) (string, error) {
-	file, err := path.Open()
-	if err != nil {
-		return "", fmt.Errorf("token file: %w", secret.FileError(err))
-	}
-	defer file.Close()
-	data, err := textfile.Read(file)
-	if err != nil {
-		return "", fmt.Errorf("token file: %w", err)
-	}
-	token, err := identity.ParseToken(strings.TrimSpace(string(textfile.Plain(data))))
-	if err != nil {
-		return "", fmt.Errorf("token file %s: %w", secret.Hide(path.Name), err)
-	}
-	return token, nil
+	warn := func(err error) { slog.Warn("sema: keeping the previous access token", "error", err) }
+	return identity.NewTokenFile(path, warn).Token
 }
 
 // tokenCredentials adds the token to calls. It implements [credentials.PerRPCCredentials].

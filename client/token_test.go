@@ -1,17 +1,20 @@
 package client_test
 
 import (
+	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/testutil"
 )
 
-// A new token takes effect within a second, and an invalid token is never returned.
+// A new token takes effect within a second, and the last valid token stays in use while the file has none.
 func TestTokenFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "token")
@@ -21,6 +24,9 @@ func TestTokenFile(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		var log testutil.Buffer
+		defer slog.SetDefault(slog.Default())
+		slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
 		first := access.NewToken()
 		second := access.NewToken()
 		source := client.TokenFile(file)
@@ -47,12 +53,13 @@ func TestTokenFile(t *testing.T) {
 		write(string(first) + "\n")
 		time.Sleep(time.Second)
 		wantToken(first)
-		write(string(second)[:40])
-		time.Sleep(9 * time.Second)
-		wantToken(first)
-		time.Sleep(time.Second)
-		if got, err := source(); err == nil {
-			t.Errorf("got %q from a truncated file, want an error", got)
+		testutil.Must(t, os.Remove(file))
+		for range 3 {
+			time.Sleep(time.Hour)
+			wantToken(first)
+		}
+		if got := strings.Count(log.String(), "keeping the previous access token"); got != 2 {
+			t.Errorf("got %d warnings, want one for each time without a token:\n%s", got, log.String())
 		}
 	})
 }

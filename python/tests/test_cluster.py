@@ -15,13 +15,14 @@ from contextlib import aclosing, suppress
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from nodes import Nodes
 from scripted import ScriptedNode, error
 
-from semanode import Client, _endpoint, _settings
+from semanode import Client, _credentials, _endpoint, _settings
 from semanode._backend import Attempt, Outcome, Request
 from semanode._errors import (
     Denied,
@@ -523,6 +524,25 @@ async def test_token_file_is_reloaded(tmp_path: Path) -> None:
             await backend.renew("x", 7)
             assert f"Authorization: Bearer {want}\r\n" in node.requests[-1]["head"]
         await backend.close()
+
+
+async def test_last_token_stays_in_use_without_its_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    token = "sema_" + "a" * 48
+    file = tmp_path / "token"
+    file.write_text(token)
+    source = _credentials.token_source(None, str(file))
+    assert source
+    valid = await source(False)
+    warnings: list[object] = []
+    monkeypatch.setattr(_credentials, "_log", SimpleNamespace(log=lambda *message: warnings.append(message)))
+    for count in (1, 2):
+        file.unlink()
+        for hours in (1, 2):
+            monkeypatch.setattr(_credentials, "_clock", SimpleNamespace(monotonic=lambda hours=hours: hours * 1e9))
+            assert await source(False) == valid
+        assert len(warnings) == count
+        file.write_text(token)
+        assert await source(False) == valid
 
 
 @pytest.mark.parametrize("credentials", [("token_file",), ("cert", "key")], ids=["token", "certificate"])

@@ -4,6 +4,7 @@ import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Client, InvalidRequestError, LockLostError, LockRevokedError, SemaError } from "../dist/esm/index.js";
 import { readSettings } from "../dist/esm/settings.js";
 import { mockNode } from "./mock.js";
@@ -102,6 +103,27 @@ test("a token file is read again when it changes", async (t) => {
   assert.equal(node.log[0].headers.authorization, `Bearer ${token("a")}`);
   writeFileSync(tokenFile, token("b"));
   while (node.log.at(-1).headers.authorization !== `Bearer ${token("b")}`) await client.get("a");
+});
+
+test("the last token stays in use while its file is missing, with one warning", async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), "semanode-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const tokenFile = join(directory, "token");
+  writeFileSync(tokenFile, token("a"));
+  const warnings = [];
+  t.mock.method(process, "emitWarning", (warning) => {
+    if (String(warning).includes("keeping the previous credentials")) warnings.push(warning);
+  });
+  const node = await mockNode(t);
+  const client = node.client({ tokenFile });
+  await client.get("a");
+  rmSync(tokenFile);
+  while (warnings.length === 0) await Promise.all([client.get("a"), sleep(50)]);
+  await sleep(1100); // the next call reads the file again
+  await client.get("a");
+  await client.get("a");
+  assert.equal(node.log.at(-1).headers.authorization, `Bearer ${token("a")}`);
+  assert.equal(warnings.length, 1);
 });
 
 test("instanceof matches the errors of another copy of the package", () => {

@@ -164,8 +164,6 @@ WARNING_INTERVAL = 60.0
 
 STREAM_SILENCE = 40.0
 """A watch has failed if it is silent for this long. Nodes send a comment every 15 s."""
-TOKEN_FILE_GRACE = 10.0
-"""How long the last token is used while its file is missing or incomplete."""
 TOKEN_FUNCTION_PATIENCE = 0.02
 """How long an urgent request waits for the token function before it uses the last token."""
 

@@ -33,7 +33,7 @@ class TLS:
         self._has_ca = ca is not None
         files = {name: path for name, path in (("ca", ca), ("cert", cert), ("key", key)) if path is not None}
         try:
-            self._loaded = Watched(list(files.values()), partial(_load, ca, cert, key), grace=math.inf)
+            self._loaded = Watched("TLS files", list(files.values()), partial(_load, ca, cert, key))
         except (OSError, ValueError) as err:
             names = ", ".join(f"{name} {path}" for name, path in files.items())
             raise InvalidRequest(f"cannot load the TLS files ({names}): {_describe(err)}") from err

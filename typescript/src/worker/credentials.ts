@@ -5,6 +5,7 @@ import { messageOf, UnauthenticatedError } from "../errors.js";
 import { readLimited } from "../files.js";
 import { decodeToken, isPem, type Settings } from "../settings.js";
 import { decodePem, nextExpiry, type Pem, secureContext } from "../tls.js";
+import { emitWarning } from "./report.js";
 import { awaitAtMost } from "./sync.js";
 import { RELOAD_PATIENCE } from "./timeouts.js";
 
@@ -16,6 +17,7 @@ export class Credentials {
   readonly #settings: Settings;
   #tls: { pem: Pem; context: SecureContext; expiry: number } | undefined;
   #failure = "reading the files takes too long";
+  #hasWarned = false;
   #loading: Promise<void> | undefined;
   #started = Number.NEGATIVE_INFINITY;
 
@@ -62,10 +64,19 @@ export class Credentials {
 
   async #load(): Promise<void> {
     this.#started = monotonic();
+    const wasLoaded = this.#isLoaded();
     const results = await Promise.allSettled([this.#loadToken(), this.#loadTls()]);
     this.#loading = undefined;
     const failed = results.find((result) => result.status === "rejected");
-    if (failed) this.#failure = failed.reason.code ?? messageOf(failed.reason);
+    if (!failed) {
+      this.#hasWarned = false;
+      return;
+    }
+    this.#failure = failed.reason.code ?? messageOf(failed.reason);
+    if (wasLoaded && !this.#hasWarned) {
+      this.#hasWarned = true;
+      emitWarning(`cannot load the token file or the TLS files, keeping the previous credentials: ${this.#failure}`);
+    }
   }
 
   async #loadToken(): Promise<void> {
