@@ -90,7 +90,11 @@ func (c *leaseCase) upTo(d time.Duration) time.Duration {
 // The figures of the contract are repeated here, so that a change of the client's constants fails the tests.
 
 func (c *leaseCase) validFor() time.Duration {
-	return c.ttl - c.windDown - c.ttl/100 - 10*time.Millisecond
+	windDown := c.windDown
+	if windDown == 0 && !c.isolate {
+		windDown = c.ttl / 10
+	}
+	return c.ttl - windDown - c.ttl/100 - 10*time.Millisecond
 }
 func (c *leaseCase) budget() time.Duration  { return c.validFor() - c.ttl/3 - time.Millisecond }
 func (c *leaseCase) slowest() time.Duration { return min(c.budget(), 10*time.Second-time.Millisecond) }

@@ -157,10 +157,11 @@ func TestNewLockWithShorterTTLIsRenewedInTime(t *testing.T) {
 	})
 }
 
-// If renewals fail, a lock is lost one TTL, minus the drift margin, after its last successful request
-// was sent.
+// If renewals fail, a lock is lost one TTL, minus the drift margin and the wind-down, after its last
+// successful request was sent.
 func TestLockIsLostInTimeWithoutResponses(t *testing.T) {
-	for _, windDown := range []time.Duration{0, 10 * time.Second} {
+	windDowns := map[time.Duration]time.Duration{0: 3 * time.Second, time.Nanosecond: 0, 10 * time.Second: 10 * time.Second}
+	for option, windDown := range windDowns {
 		withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 			const slow = 3 * time.Second
 			node.Intercept(func(_ context.Context, _ any, apply func() error) error {
@@ -169,7 +170,7 @@ func TestLockIsLostInTimeWithoutResponses(t *testing.T) {
 				return err
 			})
 			began := time.Now()
-			l := lock(t, c, "a", client.LockOptions{Timeout: 30 * time.Second, WindDown: windDown})
+			l := lock(t, c, "a", client.LockOptions{Timeout: 30 * time.Second, WindDown: option})
 			node.Intercept(func(context.Context, any, func() error) error { return fakenode.ErrLost })
 			good := began.Add(30*time.Second - sema.DriftMargin(30*time.Second))
 			if d := l.Deadline().Sub(good); d < -time.Millisecond || d > time.Millisecond {
@@ -207,7 +208,7 @@ func TestLeaseCountsFromSendingTheRenewal(t *testing.T) {
 			return err
 		})
 		<-l.Context().Done()
-		want := renewed.Add(timeout - sema.DriftMargin(timeout))
+		want := renewed.Add(timeout - sema.DriftMargin(timeout) - timeout/10)
 		if d := time.Until(want); d < -2*time.Millisecond || d > 2*time.Millisecond {
 			t.Errorf("the context was canceled %v early", d)
 		}

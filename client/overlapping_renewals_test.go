@@ -30,7 +30,7 @@ func TestLeaseStartsAtTheRenewalThatSucceeded(t *testing.T) {
 			return apply()
 		})
 		testutil.Receive(t, "the loss", l.Context().Done())
-		want := ttl - sema.DriftMargin(ttl)
+		want := ttl - sema.DriftMargin(ttl) - ttl/10
 		if got := time.Since(*renewed.Load()); got != want || !errors.Is(context.Cause(l.Context()), sema.ErrLost) {
 			t.Errorf("got %q %v after the first renewal, want a loss after %v", context.Cause(l.Context()), got, want)
 		}

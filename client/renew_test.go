@@ -132,7 +132,7 @@ func TestRenewalLosesOnlyExcessLocks(t *testing.T) {
 	testutil.Slow(t)
 	testutil.SkipRace(t)
 	withSlowLeader(t, 800*time.Millisecond, func(t *testing.T, _ *slowLeader, c *client.Client) {
-		locks := lockEntries(t, c, "a", 12, client.LockOptions{Timeout: 9 * time.Second})
+		locks := lockEntries(t, c, "a", 12, client.LockOptions{Timeout: 9 * time.Second, WindDown: time.Nanosecond})
 		time.Sleep(time.Minute)
 		wantHeld(t, locks, 6*entryLocks)
 	})
@@ -157,7 +157,7 @@ func TestRenewalSkipsLocksThatCannotBeSaved(t *testing.T) {
 
 func TestRenewalOfManyLocksDoesNotStarveShortTTL(t *testing.T) {
 	testutil.Slow(t)
-	for _, windDown := range []time.Duration{0, 750 * time.Millisecond} {
+	for _, windDown := range []time.Duration{time.Nanosecond, 750 * time.Millisecond} {
 		withSlowLeader(t, 100*time.Millisecond, func(t *testing.T, _ *slowLeader, c *client.Client) {
 			locks := lockEntries(t, c, "a", 14, client.LockOptions{Timeout: 12 * time.Second})
 			short, err := c.TryLock(t.Context(), "short", client.LockOptions{Timeout: 1500 * time.Millisecond, WindDown: windDown})
@@ -195,7 +195,7 @@ func TestRenewalFollowsALateLargeRequestWithSmallOnes(t *testing.T) {
 	testutil.Slow(t)
 	testutil.SkipRace(t)
 	withSlowLeader(t, time.Millisecond, func(t *testing.T, leader *slowLeader, c *client.Client) {
-		locks := lockEntries(t, c, "a", 12, client.LockOptions{Timeout: 9 * time.Second})
+		locks := lockEntries(t, c, "a", 12, client.LockOptions{Timeout: 9 * time.Second, WindDown: time.Nanosecond})
 		time.Sleep(10 * time.Second)
 		leader.entryTime.Store(int64(800 * time.Millisecond))
 		time.Sleep(30 * time.Second)

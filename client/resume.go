@@ -66,12 +66,13 @@ func (c *Client) resume(ctx context.Context, name string, token uint64, opts Res
 		return nil, err
 	}
 	ttl := info.Timeout
-	if err := (LockOptions{TTL: ttl, WindDown: opts.WindDown}).Validate(); err != nil {
+	timing := LockOptions{TTL: ttl, WindDown: opts.WindDown}
+	if err := timing.Validate(); err != nil {
 		return nil, err
 	}
 
 	l := &Lock{client: c, info: info, resumed: true, validFor: ttl - sema.DriftMargin(ttl), unlocking: make(chan struct{}, 1)}
-	l.renewal = c.keepAlive.newRenewal(info, lease.NewWatched(ctx, sent, l.validFor-opts.WindDown, sema.ErrLost))
+	l.renewal = c.keepAlive.newRenewal(info, lease.NewWatched(ctx, sent, l.validFor-timing.windDown(), sema.ErrLost))
 	l.marked = mark
 	l.names = allNames(name, info.Sharing().Also)
 	switch {

@@ -10,6 +10,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -144,6 +145,20 @@ func releaseJob(t *testing.T, c *client.Client, token uint64) error {
 func revokeJob(t *testing.T, c *client.Client, token uint64) error {
 	_, err := c.Revoke(t.Context(), "job", token, time.Hour)
 	return err
+}
+
+func TestResumedLockHasDefaultWindDown(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+		first := lock(t, c, "a", client.LockOptions{TTL: time.Minute})
+		testutil.Must(t, first.Detach(t.Context()))
+		l, err := c.Resume(t.Context(), "a", first.Token(), client.ResumeOptions{})
+		testutil.Must(t, err)
+		node.Intercept(func(context.Context, any, func() error) error { return fakenode.ErrLost })
+		<-l.Context().Done()
+		if left := time.Until(l.Deadline()); left != 6*time.Second {
+			t.Errorf("the work has %v to stop, want a tenth of the TTL", left)
+		}
+	})
 }
 
 func TestResumedLockReportsLoss(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/semaslog"
@@ -71,7 +72,8 @@ func (c *Client) Spread(ctx context.Context, name string, shards []string, opts 
 		return context.Cause(ctx)
 	}
 	group := sema.Part{Name: w.group, Permits: maxWorkers}
-	memberOpts := LockOptions{Owner: w.member, TTL: opts.ttl(), Also: []sema.Part{group}}
+	const noWindDown = time.Nanosecond // no work runs under a membership
+	memberOpts := LockOptions{Owner: w.member, TTL: opts.ttl(), WindDown: noWindDown, Also: []sema.Part{group}}
 	membership, err := c.campaign(ctx, workerName(name, key), memberOpts, w.log, false)
 	if err != nil {
 		return err

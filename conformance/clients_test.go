@@ -128,7 +128,7 @@ func (c *client) acquire(name string, opts options) *acquisition {
 // hold acquires free locks whose names start with the prefix, and waits until it has all of them.
 func (c *client) hold(prefix string, count int, ttl time.Duration) []*acquisition {
 	opts := options{ttl: ttl, tryOnce: true, checkEvery: 500 * time.Millisecond}
-	if c.scene.config.WindsDown {
+	if hasLongWindDown(c.scene.config) {
 		opts.windDown = time.Second // leaves about the same renewal budget as the other clients have
 	}
 	locks := make([]*acquisition, count)

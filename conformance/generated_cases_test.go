@@ -149,8 +149,8 @@ func (s *subject) leaseFor(plan schedule.Acquisition) (l judge.Lease) {
 	for l.Budget() < plan.Budget {
 		l.TTL += 30 * time.Millisecond
 		l.DriftMargin = s.config.DriftMargin(l.TTL)
-		if plan.WindDown == 0 && s.config.WindsDown {
-			l.WindDown = l.TTL / 3
+		if plan.WindDown == 0 {
+			l.WindDown = s.config.DefaultWindDown(l.TTL)
 		} else if s.driver.Supports(protocol.FeatureWindDown) {
 			l.WindDown = plan.WindDown
 		}

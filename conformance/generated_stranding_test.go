@@ -99,10 +99,10 @@ func (a *acquisition) awaitEntry(limit time.Duration) bool {
 	return closed(a.acquired)
 }
 
-// overlappedLease returns a lease whose budget exceeds the renewal interval, which a default wind-down would prevent.
+// overlappedLease returns a lease whose budget exceeds the renewal interval, which a long wind-down would prevent.
 func (s *subject) overlappedLease(ttl time.Duration) judge.Lease {
-	lease := judge.Lease{TTL: ttl, DriftMargin: s.config.DriftMargin(ttl)}
-	if s.config.WindsDown {
+	lease := judge.Lease{TTL: ttl, WindDown: s.config.DefaultWindDown(ttl), DriftMargin: s.config.DriftMargin(ttl)}
+	if hasLongWindDown(s.config) {
 		lease.WindDown = schedule.MinWindDown
 	}
 	return lease

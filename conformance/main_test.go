@@ -91,10 +91,11 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 	goDriver := sync.OnceValue(func() string { return buildGoDriver(t) })
 	var drivers []driver.Config
 	for _, name := range names {
-		d := driver.Config{Name: name, DriftMargin: driftMargin}
+		d := driver.Config{Name: name, DriftMargin: driftMargin, DefaultWindDown: noWindDown}
 		switch name {
 		case "go":
 			d.Args = []string{goDriver()}
+			d.DefaultWindDown = tenthOfTTL
 		case "isolate":
 			d.Args = []string{goDriver(), "-isolate"}
 			d.AlwaysQueues = true
@@ -104,11 +105,12 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 				cli = build(t, "./cmd/semanode", "-C", *clients)
 			}
 			d.Args = []string{build(t, "./drivers/cli"), cli}
-			d.WindsDown = true
+			d.DefaultWindDown = thirdOfTTL
 			d.ProcessPerLock = true
 		case "python-threads", "python-asyncio":
 			d.Args = []string{*python, "drivers/python/main.py", strings.TrimPrefix(name, "python-")}
 			d.Env = env()
+			d.DefaultWindDown = tenthOfTTL
 			d.StartsWithHTTP1 = true
 		case "typescript", "typescript-http1":
 			d.Args = []string{"node", "drivers/typescript/main.mjs", npmPackage()}
@@ -125,7 +127,9 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 		drivers = append(drivers, d)
 	}
 	if args := strings.Fields(*driverCommand); len(args) > 0 {
-		drivers = append(drivers, driver.Config{Name: "external", Args: args, DriftMargin: slewMargin, StartsWithHTTP1: true})
+		drivers = append(drivers, driver.Config{
+			Name: "external", Args: args, DriftMargin: slewMargin, DefaultWindDown: noWindDown, StartsWithHTTP1: true,
+		})
 	}
 	return drivers
 }
@@ -133,6 +137,17 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 // The drift margins of the lease contract. The larger one is for a client whose clock NTP can slew.
 func driftMargin(ttl time.Duration) time.Duration { return ttl/100 + 10*time.Millisecond }
 func slewMargin(ttl time.Duration) time.Duration  { return ttl*11/100 + 20*time.Millisecond }
+
+// The default wind-downs of the lease contract.
+func noWindDown(time.Duration) time.Duration     { return 0 }
+func tenthOfTTL(ttl time.Duration) time.Duration { return ttl / 10 }
+func thirdOfTTL(ttl time.Duration) time.Duration { return ttl / 3 }
+
+// hasLongWindDown reports whether the client's default wind-down leaves a renewal budget of less than the renewal interval.
+func hasLongWindDown(config driver.Config) bool {
+	const ttl = 30 * time.Second
+	return config.DefaultWindDown(ttl) >= thirdOfTTL(ttl)
+}
 
 // clientPath returns the path of a file in the source tree of the clients under test.
 func clientPath(name string) string { return filepath.Join(cmp.Or(*clients, ".."), name) }

@@ -134,7 +134,7 @@ func slowResponses(s *scene) {
 func slowRenewals(s *scene) {
 	const latency = 8 * time.Second
 	ttl := 3 * latency
-	if s.config.WindsDown {
+	if hasLongWindDown(s.config) {
 		ttl = 4 * latency
 	}
 	holder := s.newClient().acquire(job, options{ttl: ttl}).awaitAcquired()

@@ -121,8 +121,10 @@ def wait(argument: str, value: Seconds | None) -> float | None:
     return result
 
 
-def wind_down(value: Seconds, ttl: timedelta, name: str) -> float:
-    """Return the seconds of a lock's wind-down, which may take up to half its TTL."""
+def wind_down(value: Seconds | None, ttl: timedelta, name: str) -> float:
+    """Return the seconds of a lock's wind-down. The default is a tenth of its TTL, and the maximum is half."""
+    if value is None:
+        return ttl.total_seconds() / 10
     result = seconds("wind_down", value)
     if result and not 0 < result <= ttl.total_seconds() / 2:
         raise InvalidRequest(f"wind_down must be between 0 and half the TTL, not {result:g} s", name=name)

@@ -25,12 +25,15 @@ _NO_ATTEMPT = Attempt("", 0, 0)
 class ResumedLock(Lock):
     """A lock whose entries share a grant with other processes. Only an explicit `release` ends that grant."""
 
-    def __init__(self, client: _Client, options: Options, token: int) -> None:
+    def __init__(self, client: _Client, options: Options, token: int, *, default_wind_down: bool = False) -> None:
+        """With `default_wind_down`, the wind-down depends on the TTL of the grant instead of the options."""
         super().__init__(client, options)
         self._token = token
+        self._default_wind_down = default_wind_down
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return ResumedLock, (self._client, self._options, self._token)
+        # A worker of abcf784b accepts further state, but no further argument.
+        return ResumedLock, (self._client, self._options, self._token), {"_default_wind_down": self._default_wind_down}
 
     def _new_entry(self, wait: float | None, frame: FrameType | None, *, blocking: bool) -> Entry:
         deadline = Deadline.after(wait or 0)
@@ -62,5 +65,6 @@ class ResumedLock(Lock):
     def _request_of(self, hold: Hold) -> Request:
         if not hold.timeout:
             raise InvalidRequest("cannot resume a lock that has no TTL", name=self.name)
-        wind_down = _arguments.wind_down(self._options.wind_down, hold.timeout, self.name)
+        given = None if self._default_wind_down else self._options.wind_down
+        wind_down = _arguments.wind_down(given, hold.timeout, self.name)
         return replace(self._options.request, owner=hold.owner, ttl=hold.timeout, terms=hold.terms, wind_down=wind_down)

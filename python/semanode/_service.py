@@ -302,7 +302,8 @@ class SemaphoreService:
         if interval < 0:
             raise InvalidRequest(f"sleep_between_attempts must be 0 or more, not {sleep_between_attempts}")
         request = _request(semaphore_name, owner, timeout, at_most, also)
-        options = Options(request, wait=request.ttl.total_seconds() if self._give_up else None)
+        wait = request.ttl.total_seconds() if self._give_up else None
+        options = Options(request, wait=wait, wind_down=_arguments.wind_down(None, request.ttl, request.name))
         lock = ReportingLock(self.client, options, notify, interval) if notify else Lock(self.client, options)
         async with lock:
             lease = lock._entry().lease

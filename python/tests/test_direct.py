@@ -308,7 +308,7 @@ async def test_lease_starts_before_the_request(monkeypatch: pytest.MonkeyPatch, 
         return granted()
 
     def work(client: semanode.Client) -> None:
-        with client.lock("a", ttl=3600) as lock:
+        with client.lock("a", ttl=3600, wind_down=0) as lock:
             now[0] = 3563.98
             assert not lock.lost and not general
             now[0] = 3564

@@ -382,7 +382,7 @@ async def test_nothing_is_renewed_after_a_cancellation_at_any_time(seed: int) ->
     async with connected(only) as backend:
         with pytest.raises(TimeoutError):
             async with asyncio.timeout(case.random.uniform(0, 1.5 * case.ttl)):
-                async with semanode.Client(backend=backend).lock("a", ttl=case.ttl):
+                async with semanode.Client(backend=backend).lock("a", ttl=case.ttl, wind_down=case.wind_down):
                     await asyncio.sleep(NEVER)
         await asyncio.sleep(2 * case.ttl)
         assert only.requests[-1][1] == "release"

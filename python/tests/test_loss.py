@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import copy
 import logging
 import queue
 import sys
 import threading
 from contextlib import suppress
+from datetime import timedelta
 
 import pytest
 from scripted import ScriptedNode, error
@@ -166,7 +168,7 @@ async def test_explicit_acquire_reports_a_loss_without_cancelling() -> None:
         await lock.release_async()
 
 
-@pytest.mark.parametrize(("wind_down", "lease"), [(0, 989.99), (300, 689.99)])
+@pytest.mark.parametrize(("wind_down", "lease"), [(None, 889.99), (0, 989.99), (300, 689.99)])
 def test_lease_ends_before_the_ttl(network: Network, client: semanode.Client, monkeypatch, wind_down, lease) -> None:
     now = [0.0]
     monkeypatch.setattr(_clock, "now", lambda: now[0])
@@ -222,3 +224,21 @@ async def test_last_token_is_used_if_no_thread_can_start(monkeypatch: pytest.Mon
         async with semanode.Client(node.address, token=lambda: "sema_" + "a" * 48) as client, client.lock("a"):
             monkeypatch.setattr("semanode._runtime._native.start_thread", refuse)
         assert node.requests[-1]["token"] == "7"
+
+
+async def test_every_call_that_holds_a_lock_has_a_default_wind_down(client: semanode.Client, network: Network) -> None:
+    wind_downs: asyncio.Queue[float] = asyncio.Queue()
+
+    async def work(*_: object) -> None:
+        wind_downs.put_nowait(semanode.current_lock()._entry().lease.request.wind_down)
+
+    await client.lock("queue", one_of=["member"], ttl=1000)(work)()
+    await client.synchronized("synchronized", ttl=1000)(work)()
+    await client.once("once", at_least=1, ttl=1000)(work)()
+    await semanode.SemaphoreService(backend=network).isolate_work_async("isolate", "me", timedelta(seconds=1000), work)
+    async with client.lock("resumed", ttl=1000, wind_down=0) as lock:
+        await copy.copy(client.resume("resumed", lock.token))(work)()
+    assert [wind_downs.get_nowait() for _ in range(5)] == [100] * 5
+    for campaign in (client.campaign("leader", work, ttl=1000), client.spread("shards", ["0"], work, ttl=1000)):
+        async with campaign:
+            assert await wind_downs.get() == 100

@@ -37,7 +37,7 @@ async def unrenewed_lock() -> AsyncIterator[semanode.Lock]:
     """Hold a lock whose renewals get no response. The first is due after 10 s, and the lease ends after 29.69 s."""
     node = FakeNode(lambda operation, _: success(NEVER if operation == "touch" else 0))
     async with connected(node) as backend:
-        lock = semanode.Client(backend=backend).lock("a")
+        lock = semanode.Client(backend=backend).lock("a", wind_down=0)
         await lock.acquire_async()
         try:
             yield lock

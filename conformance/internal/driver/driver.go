@@ -33,8 +33,8 @@ type Config struct {
 	RejectHTTP2 bool
 	// DriftMargin returns the part of a TTL that the client reserves for clock drift.
 	DriftMargin func(ttl time.Duration) time.Duration
-	// WindsDown is for a client whose default wind-down is a third of the TTL instead of zero.
-	WindsDown bool
+	// DefaultWindDown returns the wind-down of a lock that does not set one.
+	DefaultWindDown func(ttl time.Duration) time.Duration
 	// AlwaysQueues is for a client without a single try. Its driver joins the queue, and gives up once it has a position.
 	AlwaysQueues bool
 	// ProcessPerLock is for a client that keeps no state from one acquisition to the next.

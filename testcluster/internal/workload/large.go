@@ -41,14 +41,14 @@ func (l largeClient) hold(ctx context.Context, name, owner string) {
 	id := l.machine + "-large"
 	l.calls <- struct{}{}
 	call := l.rec.Begin(history.Op{Client: id, Kind: history.Wait, Name: name, Owner: owner, Timeout: l.ttl})
-	lock, err := l.cl.TryLock(ctx, name, client.LockOptions{Owner: owner, Timeout: l.ttl})
+	lock, err := l.cl.TryLock(ctx, name, client.LockOptions{Owner: owner, Timeout: l.ttl, WindDown: noWindDown})
 	<-l.calls
 	if err != nil {
 		RecordResult(call, sema.Info{}, err)
 		return
 	}
 	RecordResult(call, lock.Info(), nil)
-	held := l.rec.Hold(history.Hold{Op: call.ID(), Client: id, Name: name, Owner: owner, Token: lock.Token()})
+	held := l.rec.Hold(history.Hold{Op: call.ID(), Client: id, Name: name, Owner: owner, Token: lock.Token(), WindDown: noWindDown})
 	<-lock.Context().Done()
 	held.End(ctx.Err() == nil, l.rec.At(lock.Deadline()))
 	if ctx.Err() == nil {
