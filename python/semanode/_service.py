@@ -28,7 +28,6 @@ from semanode._model import Cutoff, HeldPart, Hold, Part, Status, Terms, blocker
 from semanode._runtime import _clock, _io_thread, _process
 from semanode._runtime._results import Answer
 from semanode._runtime._timeouts import lease_duration
-from semanode._secret import hide, hide_token
 
 T = TypeVar("T")
 
@@ -138,9 +137,11 @@ class SemaphoreService:
             give_up_after_timeout: Make `isolate_work_async` raise `LockHeld` after waiting for its `timeout`.
                 By default `timeout` is only the TTL, and the wait has no limit.
         """
-        token = hide_token(token)
-        token_file = hide(token_file)
-        self.client = Client(endpoints, ca=ca, cert=cert, key=key, token=token, token_file=token_file, backend=backend)
+        try:
+            client = Client(endpoints, ca=ca, cert=cert, key=key, token=token, token_file=token_file, backend=backend)
+        finally:
+            del token, token_file  # error reporters show the variables of each frame
+        self.client = client
         """The underlying client, for features that this class lacks."""
         self._status_enum = status_enum
         self._give_up = give_up_after_timeout

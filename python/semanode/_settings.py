@@ -16,10 +16,7 @@ from semanode._secret import hide
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """Plain data, so that a client can be pickled. Paths are absolute.
-
-    Pass `token` and `token_file` through `hide` when you read them, because they may be plain strings.
-    """
+    """Plain data, so that a client can be pickled. Paths are absolute."""
 
     endpoints: tuple[Endpoint, ...]
     ca: str | None = None
@@ -61,12 +58,12 @@ def read(
     if key and not cert:
         raise InvalidRequest("key was given without its certificate: pass cert as well")
     if not token and not token_file:
-        token_file = hide(_variable("SEMANODE_TOKEN_FILE"))
-        token = hide(_variable("SEMANODE_AUTH_TOKEN"))
+        token_file = _variable("SEMANODE_TOKEN_FILE")
+        token = _variable("SEMANODE_AUTH_TOKEN")
     if token_file or not token:
         token = None
     elif not callable(token):
-        token = _credentials.check_token(token)
+        token = _credentials.check_token(hide(token))()
     uses_tls = has_tls_files or any(endpoint.tls for endpoint in parsed)
     if server_name and not uses_tls:
         logging.getLogger("semanode").warning(
@@ -94,5 +91,7 @@ def _path(path: Path | None) -> str | None:
     """Expand ~, and make the path independent of the working directory, which servers change."""
     if not path:
         return None
+    if isinstance(path, str):
+        path = path[:]  # resolves a lazy proxy
     expanded = os.fspath(path) if os.path.lexists(path) else os.path.expanduser(path)
     return expanded if os.path.isabs(expanded) else os.path.join(os.getcwd(), expanded)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import enum
-import json
 import os
 import pickle
 import socket
@@ -25,6 +24,7 @@ from support import PATIENCE, eventually, output_of
 import semanode
 from semanode import Client, SemaphoreService, _endpoint
 from semanode._runtime._limits import Limits
+from semanode._secret import hide
 from semanode._transport._call import headers_with
 from semanode._transport._http import Origin
 from semanode._transport._response import HTTPError
@@ -32,19 +32,32 @@ from semanode._transport._response import HTTPError
 TOKEN = "sema_" + "Ab3-" * 12
 
 
-def variables_showing(token: str, frame: FrameType) -> list[str]:
+def variables_showing(token: str, frame: FrameType, show: Callable[[object], str] = repr) -> list[str]:
     in_test = frame.f_globals is globals()
     in_environ = frame.f_locals.get("self") is os.environ  # its own methods show the whole environment
     if in_test or in_environ:
         return []
-    return [f"{frame.f_code.co_qualname}: {name}" for name, value in frame.f_locals.items() if token in repr(value)]
+    return [f"{frame.f_code.co_qualname}: {name}" for name, value in frame.f_locals.items() if token in show(value)]
+
+
+def plain_text(value: object) -> str:
+    """Return what a reporter shows that ignores the `repr` of strings and bytes, also in a collection."""
+    if isinstance(value, str):
+        return value[:]
+    if isinstance(value, bytes):
+        return value.decode("latin-1")
+    if isinstance(value, dict):
+        return plain_text(list(value.items()))
+    if isinstance(value, list | tuple | set):
+        return " ".join(map(plain_text, value))
+    return repr(value)
 
 
 def assert_omits(token: str, raised: BaseException) -> None:
     """Check an error's text and frames, and those of its causes, even if they are suppressed."""
     assert token not in f"{raised} {raised!r} {vars(raised)}"
     for frame, _ in traceback.walk_tb(raised.__traceback__):
-        assert variables_showing(token, frame) == []
+        assert variables_showing(token, frame, plain_text) == []
     for cause in (raised.__cause__, raised.__context__):
         if cause:
             assert_omits(token, cause)
@@ -98,7 +111,7 @@ async def test_loss_keeps_its_cause_and_omits_the_token(tls_cluster: Nodes, toke
 
 
 async def test_failed_write_omits_the_token() -> None:
-    """The cause has frames of asyncio, whose argument is the whole request."""
+    """The error begins in a frame of asyncio, whose argument is the whole request."""
     async with ScriptedNode(None) as node:
         origin = Origin(_endpoint.parse(node.address), "127.0.0.1", Limits(1024))
 
@@ -107,7 +120,7 @@ async def test_failed_write_omits_the_token() -> None:
             connection.writer.get_extra_info("socket").shutdown(socket.SHUT_WR)
             return b""
 
-        headers = headers_with(TOKEN)
+        headers = headers_with(hide(TOKEN))
         with pytest.raises(HTTPError) as raised:
             async with origin.request("GET", "/", headers, break_connection, connect=PATIENCE, respond=PATIENCE):
                 pass
@@ -136,6 +149,18 @@ def test_constructor_errors_omit_the_token(
     with pytest.raises(semanode.InvalidRequest) as raised:
         constructor(**settings)
     assert_omits(TOKEN, raised.value)
+
+
+def test_constructor_error_leaves_the_variables_of_an_earlier_error() -> None:
+    def fail(argument: int) -> None:
+        raise KeyError
+
+    try:
+        fail(7)
+    except KeyError as earlier:
+        with pytest.raises(semanode.InvalidRequest):
+            Client(token="invalid")
+        assert earlier.__traceback__.tb_next.tb_frame.f_locals == {"argument": 7}
 
 
 @pytest.mark.parametrize("variable", ["SEMANODE_AUTH_TOKEN", "SEMANODE_TOKEN_FILE"])
@@ -183,7 +208,7 @@ def test_interrupt_at_any_line_of_a_request_would_omit_the_token(
 def test_pickled_client_keeps_its_token() -> None:
     copy = pickle.loads(pickle.dumps(Client(token=TOKEN)))
     assert copy._target.token == TOKEN
-    assert TOKEN not in repr(copy._target.token)
+    assert TOKEN not in f"{copy._target!r} {vars(copy)}"
 
 
 def test_token_may_be_an_enum_member() -> None:
@@ -225,21 +250,46 @@ def test_other_arguments_may_be_lazy_proxies(lazy: Callable[[str], Any], tmp_pat
     assert (type(lock.name), lock.name) == (str, "a")
 
 
-@pytest.mark.skipif(not find_spec("sentry_sdk"), reason="needs sentry-sdk")
-def test_sentry_events_omit_the_token(
-    tls_cluster: Nodes, token: str, name: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The SDK patches the standard library, so it runs in another process."""
-    monkeypatch.setenv("SEMANODE_AUTH_TOKEN", token)
-    monkeypatch.setenv("SEMANODE_TLS_CA", tls_cluster.tls["ca"])
-    script = """
-        import json, sentry_sdk
-        from semanode._transport import _blocking, _direct
+REPORTERS = {
+    "sentry_sdk": """
+        import sentry_sdk
 
         class Collector(sentry_sdk.transport.Transport):
             def capture_envelope(self, envelope):
                 if event := envelope.get_event():
-                    print(json.dumps(event))
+                    print(event["exception"]["values"][-1]["type"], json.dumps(event))
+
+        # The integrations with other libraries would import all that are installed.
+        sentry_sdk.init(transport=Collector(), auto_enabling_integrations=False)
+        report = sentry_sdk.capture_exception
+    """,
+    "rollbar": """
+        import rollbar
+
+        def collect(payload, **_):
+            print(sys.exception().__class__.__name__, json.dumps(payload, default=repr))
+            return False  # nothing is sent
+
+        rollbar.init("unused", handler="blocking", locals=dict(safe_repr=False, sizes=dict(maxstring=10_000)))
+        rollbar.events.add_payload_handler(collect)
+        report = rollbar.report_exc_info
+    """,
+}
+
+
+@pytest.mark.parametrize("reporter", REPORTERS)
+def test_reports_omit_the_token(
+    reporter: str, tls_cluster: Nodes, token: str, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A reporter patches the standard library, so it runs in another process."""
+    if not find_spec(reporter):
+        pytest.skip(f"needs {reporter}")
+    monkeypatch.setenv("SEMANODE_AUTH_TOKEN", token)
+    monkeypatch.setenv("SEMANODE_TLS_CA", tls_cluster.tls["ca"])
+    script = f"""
+        import json
+        from semanode._transport import _blocking, _direct
+        {REPORTERS[reporter]}
 
         def lose():
             with client.lock(name, ttl=9) as lock:
@@ -252,8 +302,6 @@ def test_sentry_events_omit_the_token(
             _blocking.BlockingConnection._receive = lambda *_: signal.raise_signal(signal.SIGINT)
             semanode.Client(endpoints).lock(name, ttl=600).acquire()
 
-        # The integrations with other libraries would import all that are installed.
-        sentry_sdk.init(transport=Collector(), auto_enabling_integrations=False)
         for call in (
             client.lock("payroll/1").acquire,
             lambda: client.touch_token(name, 1).result(),
@@ -265,12 +313,12 @@ def test_sentry_events_omit_the_token(
             try:
                 call()
             except BaseException:
-                sentry_sdk.capture_exception()
+                report()
     """
     prelude = f"endpoints = {tls_cluster.endpoints}"
     output = output_of(script, tls_cluster.endpoints, f"billing/{name}", prelude=prelude, patience=4 * PATIENCE)
-    events = [line for line in output.splitlines() if line.startswith("{")]
-    kinds = [json.loads(event)["exception"]["values"][-1]["type"] for event in events]
+    events = [line for line in output.splitlines() if ' {"' in line]
+    kinds = [event.split()[0] for event in events]
     assert kinds == ["Denied", "NotHeld", "InvalidRequest", "InvalidRequest", "LockLost", "KeyboardInterrupt"], output
     assert [kind for kind, event in zip(kinds, events, strict=True) if token in event] == []
-    assert "<hidden>" in output, "the SDK has recorded no variables"
+    assert "<hidden>" in output, "the reporter has recorded no variables"

@@ -16,6 +16,7 @@ from virtual import NEVER, FakeNode, Reply, Template, connected, in_virtual_time
 
 import semanode
 from semanode._backend import Renewal
+from semanode._secret import Secret, hide
 from semanode._transport import _http, _nodes
 
 EPSILON = 0.001
@@ -355,10 +356,10 @@ async def test_unsent_probes_do_not_keep_another_client_at_a_frozen_node() -> No
     Motivation: that client could not repeat its wait either.
     """
 
-    async def token(urgent: bool) -> str:
+    async def token(urgent: bool) -> Secret[str]:
         if 0 < now() < 10:
             raise OSError("no token")
-        return "token"
+        return hide("token")
 
     async def enter(client: semanode.Client, name: str) -> float:
         async with client.lock(name):

@@ -26,6 +26,7 @@ from semanode._runtime._limits import Limits, Slots
 from semanode._runtime._timeouts import CALL_TIME, MAX_TRY_TIME
 from semanode._transport._batch_support import MAX_BATCH_BYTES
 from semanode._transport._call import Call, Failed, Mismatch
+from semanode._transport._http import HeaderValue
 from semanode._transport._nodes import Node
 from semanode._transport._response import CALLER_REJECTED, HTTPError, Response
 from semanode._transport._results import is_result, read_response
@@ -48,7 +49,7 @@ class Lane(NamedTuple):
 
     node: Node
     slots: Slots
-    headers: tuple[tuple[str, str], ...]
+    headers: tuple[tuple[str, HeaderValue], ...]
 
     @property
     def has_repeated_renewals(self) -> bool:

@@ -7,6 +7,7 @@ import ssl
 from functools import lru_cache
 
 from semanode._runtime import _clock, _native
+from semanode._secret import Secret, SecretBytes
 from semanode._transport._response import MAX_HEAD, TIMED_OUT, Head, HTTPError, Malformed
 
 _MAX_TLS_RECORD = 16384
@@ -24,7 +25,7 @@ class BlockingConnection:
         self._socket = sock
         self._poll = _native.select.poll()
         self._poll.register(sock, _native.select.POLLIN)
-        self._last_request = b""
+        self._last_request: Secret[SecretBytes] | None = None
         self._last_body = b""
 
     def close(self) -> None:
@@ -36,10 +37,10 @@ class BlockingConnection:
         """Report whether the peer has neither closed the connection nor sent unrequested data."""
         return not self._poll.poll(0)
 
-    def exchange(self, request: bytes, deadline: float) -> tuple[Head, bytes]:
+    def exchange(self, request: Secret[SecretBytes], deadline: float) -> tuple[Head, bytes]:
         """Send a request and return the head and body of its response, which must be all that arrives."""
         self.reusable = False
-        if self._socket.send(request) != len(request):
+        if self._socket.send(request()) != len(request()):
             raise HTTPError("the request does not fit into the send buffer", sent=True)
 
         data = self._receive(deadline)

@@ -20,7 +20,7 @@ from semanode._errors import NotHeld, RenewalRejected, SemaError
 from semanode._runtime import _clock, _green, _io_thread, _native, _process
 from semanode._runtime._limits import Limits
 from semanode._runtime._timeouts import DIRECT_PAUSE, DIRECT_TRY_TIME, ROUTE_LIFETIME, UNSUPPORTED_PAUSE
-from semanode._secret import SecretBytes
+from semanode._secret import Secret, SecretBytes
 from semanode._transport._blocking import BlockingConnection
 from semanode._transport._call import Call, Failed, headers_with
 from semanode._transport._nodes import Node, Nodes
@@ -99,7 +99,7 @@ class Direct:
         node = route.node
         token = self._token.read() if self._token else None
         body = call.body(0)
-        request = SecretBytes(b"%s%d\r\n\r\n%s" % (route.request_start(call, token), len(body), body))
+        request = Secret(SecretBytes, b"%s%d\r\n\r\n%s" % (route.request_start(call, token)(), len(body), body))
 
         call.node = node.name
         tried.maybe_applied = True  # before the request is sent, because a signal handler may raise at any point
@@ -120,7 +120,7 @@ class Direct:
         connection.reusable = head.keep_alive
         return result
 
-    def _follow_hint(self, node: Node, name: str, token: str | None) -> None:
+    def _follow_hint(self, node: Node, name: str, token: Secret[str] | None) -> None:
         _io_thread.loop().submit(lambda: self._scout().follow_hint(node, name, headers_with(token)))
 
     def _pause(self, seconds: float) -> None:
@@ -166,15 +166,15 @@ class _Route:
         self.idle = node.origin.idle_blocking
         self._limits = limits
         self._closed = False
-        self._request_starts: dict[tuple[str, str | None], SecretBytes] = {}
+        self._request_starts: dict[tuple[str, Secret[str] | None], Secret[bytes]] = {}
 
-    def request_start(self, call: Call[Any], token: str | None) -> SecretBytes:
+    def request_start(self, call: Call[Any], token: Secret[str] | None) -> Secret[bytes]:
         """Return the start of a call's request, up to the value of Content-Length."""
         key = call.path, token
         start = self._request_starts.get(key)
         if start is None:
             head = self.node.origin.head(call.method, call.path, headers_with(token))
-            start = self._request_starts[key] = SecretBytes(head + b"\r\nContent-Length: ")
+            start = self._request_starts[key] = Secret(bytes, head() + b"\r\nContent-Length: ")
         return start
 
     def take(self) -> BlockingConnection | None:

@@ -25,6 +25,7 @@ from semanode._runtime import _clock
 from semanode._runtime._timeouts import FIRST_HEARTBEAT_AFTER, HEARTBEAT_INTERVAL, MAX_SILENCE, WAITER_SWITCH_TIME
 from semanode._transport import _heartbeats
 from semanode._transport._call import Call
+from semanode._transport._http import Headers
 from semanode._transport._nodes import Node
 from semanode._transport._probes import Prober
 from semanode._transport._response import Response
@@ -122,7 +123,7 @@ class LongWait(Try):
 
     # The request and its response.
 
-    async def send(self, call: Call[T], headers: dict[str, str], within: float, slot: Slot | None = None) -> T:
+    async def send(self, call: Call[T], headers: Headers, within: float, slot: Slot | None = None) -> T:
         self._had_position = call.keeps_claim
         if self._uses_probes:
             self._prober.add(self.node, self._leave, call.name)

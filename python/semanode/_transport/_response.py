@@ -192,7 +192,8 @@ def as_http_error(*, begun: bool = False, stale: bool = False) -> Iterator[None]
         raise HTTPError("incomplete response" if begun else TIMED_OUT, sent=True) from err
     except (OSError, EOFError) as err:
         why = "connection closed before the end of the response" if isinstance(err, EOFError) else describe(err)
-        raise HTTPError(why, sent=True, stale=stale) from err
+        cause = err.with_traceback(None)  # the frames of a failed write have the request, with its access token
+        raise HTTPError(why, sent=True, stale=stale) from cause
     except (Malformed, asyncio.LimitOverrunError) as err:
         raise HTTPError(f"invalid HTTP/1.1 response: {err}", sent=True) from err
 

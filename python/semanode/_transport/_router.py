@@ -10,14 +10,15 @@ from semanode import _credentials
 from semanode._errors import InvalidRequest, Unauthenticated
 from semanode._runtime import _clock, _limits, _log, _timeouts
 from semanode._runtime._retry import Backoff, Budget
-from semanode._secret import hide
+from semanode._secret import Secret
 from semanode._settings import Settings
 from semanode._transport._call import Call, Failed, headers_with
+from semanode._transport._http import Headers, HeaderValue
 from semanode._transport._nodes import Node, Nodes
 from semanode._transport._response import TIMED_OUT
 from semanode._transport._results import HTTP1_REQUIRED
 
-HeaderItems = tuple[tuple[str, str], ...]
+HeaderItems = tuple[tuple[str, HeaderValue], ...]
 
 
 class Router:
@@ -25,17 +26,17 @@ class Router:
 
     def __init__(self, settings: Settings) -> None:
         self.nodes = Nodes(settings)
-        self.token = _credentials.token_source(hide(settings.token), hide(settings.token_file))
+        self.token = _credentials.token_source(settings.token, settings.token_file)
         self.budget = Budget()
         self._endpoints = frozenset(settings.endpoints)
-        self._last_token: str | None = None
+        self._last_token: Secret[str] | None = None
         self._last_headers = tuple(headers_with(None).items())
 
     @cached_property
     def limits(self) -> _limits.Limits:
         return _limits.shared(self._endpoints)
 
-    async def headers(self, *, urgent: bool) -> dict[str, str]:
+    async def headers(self, *, urgent: bool) -> Headers:
         """Return the headers of a request. An urgent one waits only briefly for the program's token function."""
         token = await self.token(urgent) if self.token else None
         return headers_with(token)
@@ -47,7 +48,7 @@ class Router:
         if not isinstance(self.token, _credentials.StoredToken) or not node.confidential:
             return None
         token = self.token.read()
-        if token != self._last_token:
+        if token is not self._last_token:
             self._last_token = token
             self._last_headers = tuple(headers_with(token).items())
         return self._last_headers

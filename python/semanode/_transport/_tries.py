@@ -11,6 +11,7 @@ from semanode._errors import Denied, LimitReached, SemaError, Unauthenticated
 from semanode._runtime import _clock
 from semanode._runtime._timeouts import CALL_TIME, FIRST_PROBE_AFTER, MAX_SILENCE, MAX_TRY_TIME, SWITCH_TIME
 from semanode._transport._call import Call, Failed, Mismatch
+from semanode._transport._http import Headers
 from semanode._transport._nodes import Node
 from semanode._transport._response import TIMED_OUT, HTTPError, Response
 from semanode._transport._results import decode, read_result
@@ -81,7 +82,7 @@ class Try:
         """Report whether the try is a wait that works. Waits with the same attempt displace each other at the leader."""
         return False
 
-    async def send(self, call: Call[T], headers: dict[str, str], within: float, slot: Slot | None = None) -> T:
+    async def send(self, call: Call[T], headers: Headers, within: float, slot: Slot | None = None) -> T:
         """Send the try as a request of its own. `within` limits connecting, and the response after the wait."""
         node = self.node
         if node is None:
@@ -94,7 +95,7 @@ class Try:
             except HTTPError as error:
                 raise Failed.of(error) from error
 
-    async def _exchange(self, node: Node, call: Call[T], headers: dict[str, str], within: float) -> T:
+    async def _exchange(self, node: Node, call: Call[T], headers: Headers, within: float) -> T:
         wait = max(0.0, self.wait_until - self.began)
 
         def body() -> bytes:
