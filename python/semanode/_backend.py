@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Protocol
 
-from semanode._errors import InvalidRequest
+from semanode._errors import InvalidRequest, Upgrading
 from semanode._history import History, Query, RankBy, Ranking
 from semanode._model import Change, ClusterStatus, Deadlock, Hold, Part, Semaphore, Status, Terms
 from semanode._runtime._limits import Limits
@@ -220,3 +220,10 @@ def validate_text(field: str, text: str, longest: int) -> None:
         raise InvalidRequest(
             f"invalid {field} {text[:64]!r}: must be 1 to {longest} bytes of UTF-8 without control characters"
         )
+
+
+def is_free(semaphore: Semaphore) -> bool:
+    """Return the field `free` of the response to a get. Only the node can decide whether a lock has expired."""
+    if semaphore.free is None:
+        raise Upgrading("the node does not report whether a lock is free: upgrade all nodes", name=semaphore.name)
+    return semaphore.free
