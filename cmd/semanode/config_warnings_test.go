@@ -67,12 +67,14 @@ func TestConfigCheckWarnsAboutInsecureSettings(t *testing.T) {
 
 func TestNodeThatAdmitsAnyClientIsRejected(t *testing.T) {
 	t.Parallel()
-	d := newCertDir(t)
-	d.cert("node n1 --host 192.0.2.1").mustSucceed(t)
-	node := []string{"--id", "n1", "--data-dir", d.path("n1"), "--raft-addr", "127.0.0.1:1", "--peers", "n1=127.0.0.1:1",
+	dir := t.TempDir()
+	path := func(name string) string { return filepath.Join(dir, name) }
+	semanode(t, "cert", "ca", "--dir", dir).mustSucceed(t)
+	semanode(t, "cert", "node", "n1", "--host", "192.0.2.1", "--dir", dir).mustSucceed(t)
+	node := []string{"--id", "n1", "--data-dir", path("n1"), "--raft-addr", "127.0.0.1:1", "--peers", "n1=127.0.0.1:1",
 		"--grpc-addr", "192.0.2.1:7362", "--log-level", "error"}
 	for want, flags := range map[string][]string{
-		"client authentication on a non-loopback address: --tls-client-ca": {"--tls-cert", d.path("n1.pem"), "--tls-key", d.path("n1-key.pem")},
+		"client authentication on a non-loopback address: --tls-client-ca": {"--tls-cert", path("n1.pem"), "--tls-key", path("n1-key.pem")},
 		`invalid insecure-tokens "true": want --access-file`:               {"--insecure", "--insecure-tokens"},
 	} {
 		for _, command := range [][]string{{"serve"}, {"config", "check"}} {
