@@ -96,7 +96,9 @@ func TestGetFailsOnlyIfAllHoldersHaveExpired(t *testing.T) {
 	sh.run("acquire", "mixed", "--owner", "crashed", "--ttl", "100ms", "--shared").mustSucceed(t)
 	sh.run("acquire", "mixed", "--owner", "alive", "--ttl", "1h", "--shared").mustSucceed(t)
 	sh.run("acquire", "dead", "--owner", "crashed", "--ttl", "100ms").mustSucceed(t)
-	sh.run("watch", "dead", "--until-free").mustSucceed(t)
+	if r := sh.run("watch", "dead", "--until-free"); r.code != exitOK { // it prints the holder if it has to wait
+		t.Fatalf("watch --until-free: %+v", r)
+	}
 	for _, flags := range [][]string{nil, {"--holders", "0"}, {"--holders", "1", "-o", "json"}, {"--stale"}} {
 		sh.run(append([]string{"get", "mixed"}, flags...)...).mustSucceed(t)
 		dead := sh.run(append([]string{"get", "dead"}, flags...)...)
