@@ -182,6 +182,20 @@ async def test_thread_that_hangs_causes_a_warning(client, step, name, caplog):
     await eventually(lambda: f"{name!r} stays held" in caplog.text, "the warning is logged")
 
 
+@pytest.mark.parametrize("kind", ["election", "shard"])
+async def test_thread_that_hangs_after_a_close_causes_a_warning(client, step, name, caplog, kind):
+    async def work(*_):
+        await asyncio.to_thread(step)
+
+    if kind == "election":
+        member = client.campaign(name, work, ttl=3)
+    else:
+        member = client.spread(name, ["0"], work, ttl=3)
+    async with member:
+        await step.start()
+    await eventually(lambda: "stays held" in caplog.text, "the warning is logged")
+
+
 # Other blocks release their locks at once.
 
 

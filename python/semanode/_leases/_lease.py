@@ -80,6 +80,8 @@ class Lease:
     """The time of `_clock.now` at which the maximum hold time ends."""
     _jobs: tuple[Future[Any], ...] = ()
     """The release waits for these jobs."""
+    _warns_of_job = False
+    """A job has delayed the release, so the next renewal logs a warning."""
     _dismissed = False
     _released = False
     _release_confirmed = False
@@ -323,7 +325,11 @@ class Lease:
             self.grant = renewed
             self.note_cutoff(renewed.hold.cutoff)
         self._renew_or_expire()
-        if self.on_renewal and self in renewing and not self.lost:
+        if self not in renewing:
+            return
+        if self._warns_of_job:
+            self._warn_of_job()
+        elif self.on_renewal and not self.lost:
             self.on_renewal(self)
 
     def _stop_renewal(self) -> None:
@@ -403,11 +409,12 @@ class Lease:
     def _release_after(self, job: Future[Any]) -> None:
         must_stop = self.lost
         self.ended.resolve(must_stop)  # the job itself may be waiting for the end of the block
-        self.on_renewal = Lease._warn_of_job
+        self.on_renewal = None
+        self._warns_of_job = True
         job.add_done_callback(lambda _: self.release())
 
     def _warn_of_job(self) -> None:
-        self.on_renewal = None
+        self._warns_of_job = False
         text = "%r stays held, because a thread that its block has started still runs: make it return, or set at_most"
         _log.log(logging.WARNING, text, self.request.name)
 
