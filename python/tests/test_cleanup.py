@@ -289,6 +289,23 @@ async def test_cleanup_after_polling_is_not_cancelled(holder, notice, logged):
     assert not logged
 
 
+@cases(["lock revocation"])
+async def test_cleanup_after_polling_is_skipped_after_a_stale_token(holder):
+    steps = []
+
+    async def work(lock):
+        revoke_unnoticed(holder)
+        assert lock.lost
+        try:
+            raise semanode.StaleToken("stale", token=1, stored_token=2)
+        finally:
+            await lock.to_thread(steps.append, "saved")
+
+    await holder.start(work)
+    await holder.finish()
+    assert not steps
+
+
 @pytest.mark.parametrize("nested", [False, True])
 @cases(["lock revocation"])
 async def test_work_that_ignores_a_polled_loss_is_cancelled_when_its_lease_ends(holder, nested, monkeypatch):
