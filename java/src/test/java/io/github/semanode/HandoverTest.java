@@ -3,10 +3,12 @@ package io.github.semanode;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 
 /** One client detaches a lock, and another renews and releases it by its token. */
 class HandoverTest extends RealNodeFixture {
@@ -103,17 +105,18 @@ class HandoverTest extends RealNodeFixture {
     }
 
     @Test
-    void detachFailsInAClusterThatWasCreatedAgain() throws Exception {
+    void detachFailsInAClusterThatWasCreatedAgain(@TempDir Path dir) throws Exception {
+        int generation = 200; // ahead of the clock, so that both clusters grant the same tokens
         try (LocalCluster own = new LocalCluster(1);
                 Sema before = own.client();
                 Sema after = own.client()) {
+            Path empty = dir.resolve("empty.backup");
+            own.cli("snapshot", "save", empty.toString());
+            own.restore(empty, generation);
             Hold old = before.lock(name).ttl(TTL).acquire();
             old.markDone();
             LockState.Holder oldHolder = before.touchToken(name, old.token());
-            own.kill(0);
-            own.deleteData(0);
-            own.restart(0);
-            own.awaitReady(0);
+            own.restore(empty, generation);
 
             try (Hold other = after.lock(name).ttl(TTL).acquire()) {
                 assertThat(other.token()).isEqualTo(old.token());

@@ -182,9 +182,19 @@ final class LocalCluster implements AutoCloseable {
         processes.get(node).destroyForcibly().onExit().join();
     }
 
-    /** Deletes the data of a node that was killed. */
-    void deleteData(int node) {
-        delete(dir.resolve(id(node)));
+    /** Replaces a cluster of one node with a restored one, whose tokens start at the given generation. */
+    void restore(Path backup, int generation) throws IOException, InterruptedException {
+        kill(0);
+        Path data = dir.resolve(id(0));
+        delete(data);
+        List<String> serve = commands.get(0);
+        String peers = serve.get(serve.indexOf("--peers") + 1);
+        List<String> command = new ArrayList<>(List.of(SEMANODE, "snapshot", "restore", backup.toString()));
+        command.addAll(List.of("--id", id(0), "--data-dir", data.toString(), "--peers", peers));
+        command.addAll(List.of("--generation", String.valueOf(generation)));
+        run(command);
+        restart(0);
+        awaitReady(0);
     }
 
     /** Starts a node that was killed. It does not wait, because the node may need others to become ready. */
