@@ -20,7 +20,7 @@ import (
 // restart.
 const (
 	blockPorts = 128
-	lowest     = 10_000
+	lowest     = 10_128 // above 10080, to which browsers refuse to connect
 	blocks     = (lowestKept - lowest) / blockPorts
 
 	lowestKept = 30_720
