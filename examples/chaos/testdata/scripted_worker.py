@@ -2,6 +2,7 @@
 
 One worker at a time waits between its read and its write until another has made a deposit. It renews its lock
 meanwhile, so it remains a target until a fault takes the lock away. After that, a late write is certain.
+Without a fault it gives up after a few seconds, or the run would report its lock as stuck.
 """
 
 import fcntl
@@ -11,6 +12,8 @@ from unittest import mock
 
 import psycopg
 import worker
+
+POLLS = 30  # a count instead of a deadline, so that a pause does not use it up
 
 
 def work(seconds: float) -> None:
@@ -22,7 +25,9 @@ def work(seconds: float) -> None:
             return
         with psycopg.connect(os.environ["DATABASE_URL"], autocommit=True) as db:
             deposits = db.execute("SELECT 1 FROM ledger").rowcount
-            while db.execute("SELECT 1 FROM ledger").rowcount == deposits:
+            for _ in range(POLLS):
+                if db.execute("SELECT 1 FROM ledger").rowcount != deposits:
+                    return
                 time.sleep(0.1)
 
 
