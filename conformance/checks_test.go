@@ -11,7 +11,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/conformance/protocol"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 // checkNoLeaks requires that all acquisitions end and leave no holder or waiter behind. The drivers are still running,

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/history"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
-	"github.com/semanode/sema/testcluster/history"
 	"github.com/semanode/sema/testcluster/internal/feature"
 	"github.com/semanode/sema/testcluster/internal/lockhistory"
 )

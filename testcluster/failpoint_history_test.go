@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 // TestFailpointsOfLockHistory passes if a run detects each way of recording the history incorrectly.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 // TestFailpointsOfMultiLocksAndCutoffs breaks one rule at a time, and passes if a run reports a violation

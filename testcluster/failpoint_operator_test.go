@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 func TestFailpointOperatorFaults(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 // A cluster stops serving if it uses raft's unmodified leadership transfer, if raft's main loop reads a

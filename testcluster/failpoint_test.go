@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 // TestFailpointsAreCaught breaks one guarantee at a time, and passes if a check detects it. Run it with

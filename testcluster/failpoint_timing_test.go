@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 // Each failpoint delays something without breaking mutual exclusion, so only the timing checks can

@@ -14,11 +14,11 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/history"
 	"github.com/semanode/sema/internal/host/gate"
 	"github.com/semanode/sema/internal/redis"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/testcluster/history"
 	"github.com/semanode/sema/testcluster/internal/bubble"
 	"github.com/semanode/sema/testcluster/internal/redisload"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 	"github.com/semanode/sema/testcluster/internal/feature"
 	"github.com/semanode/sema/testcluster/internal/workload"
 )

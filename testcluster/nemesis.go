@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 // nemesis injects the faults of a schedule.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 // ServesWithin returns the limit for the "serves" check: how long a cluster with a healthy majority

@@ -23,7 +23,6 @@ import (
 	_ "github.com/semanode/sema/semaslog"
 	_ "github.com/semanode/sema/sematest"
 	_ "github.com/semanode/sema/testcluster"
-	_ "github.com/semanode/sema/testcluster/history"
 	_ "github.com/semanode/sema/transport"
 	_ "github.com/semanode/sema/transport/semav1"
 	_ "github.com/semanode/sema/transport/tlsfiles"

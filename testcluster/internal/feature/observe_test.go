@@ -7,7 +7,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 func TestDrawReachesEveryPairAndOmitsEveryFeature(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 // maxClockRate exceeds the rate of the fastest raw clock that a built-in fault produces.

@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/testcluster/history"
-	"github.com/semanode/sema/testcluster/internal/snapshot"
+	"github.com/semanode/sema/internal/fsmsnapshot"
+	"github.com/semanode/sema/internal/history"
 )
 
 // replicaState is a snapshot of a node's state machine, and the index of the last entry in it.
@@ -27,7 +27,7 @@ func replicaStates(replicas map[string]*fsm.Machine) ([]replicaState, error) {
 	for id, machine := range replicas {
 		for { // retry if an entry is applied during the snapshot
 			index := machine.Facts().Index
-			data, err := snapshot.Of(machine)
+			data, err := fsmsnapshot.Of(machine)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", id, err)
 			}
@@ -68,7 +68,7 @@ func (j *Journal) CompareReplicas(log history.Journal, replicas map[string]*fsm.
 			replayed.Apply(&raft.Log{Type: raft.LogCommand, Index: e.Index, Term: e.Term, Data: data})
 			last = e.Index
 		}
-		want, err := snapshot.Of(replayed)
+		want, err := fsmsnapshot.Of(replayed)
 		if err != nil {
 			return err
 		}

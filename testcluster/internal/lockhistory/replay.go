@@ -12,7 +12,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 // A Log holds the locks that a committed log granted.

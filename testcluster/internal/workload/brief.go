@@ -3,8 +3,8 @@ package workload
 import (
 	"time"
 
+	"github.com/semanode/sema/internal/history"
 	"github.com/semanode/sema/internal/wakeup"
-	"github.com/semanode/sema/testcluster/history"
 	"github.com/semanode/sema/testcluster/internal/feature"
 )
 

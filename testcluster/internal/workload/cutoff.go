@@ -7,8 +7,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/history"
 	"github.com/semanode/sema/internal/wakeup"
-	"github.com/semanode/sema/testcluster/history"
 )
 
 // revoke revokes the current holder's lock, as an administrator would.

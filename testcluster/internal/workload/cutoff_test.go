@@ -9,8 +9,8 @@ import (
 
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/history"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/testcluster/history"
 	"github.com/semanode/sema/transport"
 )
 

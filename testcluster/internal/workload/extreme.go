@@ -8,7 +8,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 // awkward has characters that are valid in names and owners but often mishandled: quotes, path and

@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/semanode/sema/internal/history"
 	"github.com/semanode/sema/internal/network/clientport"
 	"github.com/semanode/sema/internal/wakeup"
-	"github.com/semanode/sema/testcluster/history"
 	"github.com/semanode/sema/testcluster/internal/callfault"
 )
 

@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/semanode/sema/internal/history"
 	"github.com/semanode/sema/internal/network/clientport"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/testcluster/history"
 )
 
 // A dial that outlasts its request leaves an unused connection in the pool. If the node closed it first, a request could

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 // The JSON types in this file follow docs/clients/http.md, and deliberately share no code with the server.

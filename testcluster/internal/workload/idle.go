@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/history"
 	"github.com/semanode/sema/internal/wakeup"
-	"github.com/semanode/sema/testcluster/history"
 )
 
 // RunIdle runs the idle workload, with one worker per semaphore. In each round all workers acquire

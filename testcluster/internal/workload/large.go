@@ -8,8 +8,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/history"
 	"github.com/semanode/sema/internal/wakeup"
-	"github.com/semanode/sema/testcluster/history"
 )
 
 // largeClient holds many locks at once, and replaces those that it loses.

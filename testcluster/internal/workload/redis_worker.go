@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/history"
 	"github.com/semanode/sema/internal/redis/resp"
-	"github.com/semanode/sema/testcluster/history"
 	"github.com/semanode/sema/testcluster/internal/respconn"
 )
 

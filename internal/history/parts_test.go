@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 // Each case adds calls to a history in which alice holds a and b, with token 1 and a maximum hold time

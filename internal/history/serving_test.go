@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 func TestServes(t *testing.T) {

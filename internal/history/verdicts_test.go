@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 func TestEnough(t *testing.T) {

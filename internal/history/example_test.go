@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 // One client acquires a semaphore, and half a second later another client finds it free. This

@@ -3,7 +3,7 @@ package history_test
 import (
 	"testing"
 
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 func TestLinearizable(t *testing.T) {

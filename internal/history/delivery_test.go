@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 // Each journal has one entry per second, so op 2 is granted token 2 at 2 s.

@@ -1,5 +1,5 @@
-// Package snapshot writes the snapshot of a state machine to memory.
-package snapshot
+// Package fsmsnapshot writes the snapshot of a state machine to memory.
+package fsmsnapshot
 
 import (
 	"bytes"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/testcluster/internal/snapshot"
+	"github.com/semanode/sema/internal/fsmsnapshot"
 )
 
 // Journal is the cluster's complete committed log, in index order, as read from the nodes' disks.
@@ -141,7 +141,7 @@ func replay(j Journal, l Limits) (*replayedLog, error) {
 
 // restored returns a state machine that was restored from a snapshot of m.
 func restored(m *fsm.Machine) (*fsm.Machine, error) {
-	data, err := snapshot.Of(m)
+	data, err := fsmsnapshot.Of(m)
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 var update = flag.Bool("update", false, "update the golden files")

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/semanode/sema/internal/history"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/testcluster/history"
 )
 
 // withoutOrder removes the sequence numbers of events. Events at the same time then have no order.

@@ -3,7 +3,7 @@ package history_test
 import (
 	"testing"
 
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 // In each history, x acquires token 2 from 20 s to 21 s, and y is granted the same lock while that one is valid. Only

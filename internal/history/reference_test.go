@@ -9,8 +9,8 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/history"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/testcluster/history"
 )
 
 // This file implements the model from the package documentation literally, for Porcupine: every

@@ -8,7 +8,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/internal/history"
 )
 
 // A command first removes a released lock whose minimum hold time has elapsed. The command can then end the lock that
