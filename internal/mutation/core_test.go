@@ -43,7 +43,7 @@ func TestCoreMutationsExist(t *testing.T) {
 	found := coreMutations(t)
 	for _, name := range core {
 		if !slices.ContainsFunc(found, func(m mutation) bool { return m.name == name }) {
-			t.Errorf("the core mutation %s has no file in testdata", name)
+			t.Errorf("the core mutation %s is not in testdata", name)
 		}
 	}
 }

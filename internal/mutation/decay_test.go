@@ -24,14 +24,14 @@ func TestMutationsApply(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !isDeclared(t, m.test) {
-				t.Errorf("the test %s does not exist: update testdata/%s.txt", m.test, m.name)
+				t.Errorf("the test %s does not exist: update testdata/%s", m.test, m.guarantee)
 			}
 			if path.Ext(m.file) == ".go" {
 				return // see TestGoMutationsCompile
 			}
 			siblings := readFiles(t, path.Dir(m.file), "*"+path.Ext(m.file))
 			if err := checkNames(m.new, source, siblings); err != nil {
-				t.Errorf("%s: %v: update testdata/%s.txt", m.file, err, m.name)
+				t.Errorf("%s: %v: update testdata/%s", m.file, err, m.guarantee)
 			}
 		})
 	}
@@ -45,7 +45,7 @@ func TestGoMutationsCompile(t *testing.T) {
 	for _, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
 			if err := checker.check(t, m); err != nil {
-				t.Errorf("%v: update testdata/%s.txt", err, m.name)
+				t.Errorf("%v: update testdata/%s", err, m.guarantee)
 			}
 		})
 	}
