@@ -8,6 +8,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
@@ -137,7 +138,7 @@ func TestAwaitFreeAgreesWithAcquire(t *testing.T) {
 
 // fixedLock is a node that reports the same state for every name.
 type fixedLock struct {
-	wire.Backend
+	fakenode.Default
 	state sema.GetResult
 }
 

@@ -39,8 +39,6 @@ func (c *Client) Deadlocks(ctx context.Context, prefix string) ([]sema.Deadlock,
 	return c.caller.Deadlocks(ctx, req)
 }
 
-var _ wire.Historian = (*caller)(nil)
-
 func (c *caller) History(ctx context.Context, req wire.HistoryRequest) (sema.History, error) {
 	resp, _, err := callService(ctx, c, readCall, wire.HistoryRequestToWire(req),
 		semav1.NewHistorianClient, semav1.HistorianClient.History)

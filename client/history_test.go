@@ -11,13 +11,14 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
 // cannedHistorian returns fixed results that use every field, and passes on the requests that it receives.
 type cannedHistorian struct {
-	wire.Backend
+	fakenode.Default
 	requests chan any
 }
 

@@ -57,7 +57,7 @@ func TestRemoveNodeRetriesWithSameMember(t *testing.T) {
 	}
 }
 
-// Member implements [wire.Membership].
+// Member implements [wire.Backend].
 func (m *testNode) Member(ctx context.Context, id string) (name string, err error) {
 	if len(m.names) == 0 {
 		return m.Node.Member(ctx, id)

@@ -28,6 +28,8 @@ func (n *hintNode) Watch(ctx context.Context, req wire.WatchRequest, send func(w
 	switch n.fault {
 	case "none":
 		return n.Node.Watch(ctx, req, send)
+	case "unsupported":
+		return n.Default.Watch(ctx, req, send)
 	case "denied":
 		return sema.ErrDenied
 	case "crowded":
@@ -53,16 +55,12 @@ func TestPoolHeadUsesWatchOrPolls(t *testing.T) {
 		{"denied", 1, 0, 250 * time.Millisecond},
 		{"silent", 1, 1, 250 * time.Millisecond},
 		{"crowded", 1, 0, 250 * time.Millisecond},
-		{"unsupported", 0, 0, 250 * time.Millisecond},
+		{"unsupported", 1, 0, 250 * time.Millisecond},
 	} {
 		t.Run(tc.fault, func(t *testing.T) {
 			runVirtual(t, func(t *testing.T) {
 				node := &hintNode{fault: tc.fault}
-				cfg := transport.ServerConfig{NodeID: "n1", Backend: node}
-				if tc.fault == "unsupported" {
-					cfg.Backend = noWatchBackend{node}
-				}
-				addr, kill, err := start("127.0.0.1:0", cfg)
+				addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "n1", Backend: node})
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
@@ -22,7 +23,7 @@ const entryLocks = 512
 // slowLeader grants every acquire at once. It renews like a released node, one log entry after the
 // other, and denies the renewal of names that start with "denied".
 type slowLeader struct {
-	wire.Backend
+	fakenode.Default
 	entryTime  atomic.Int64 // a time.Duration
 	maxEntries atomic.Int64 // per request, if not 0; the remaining locks are rejected
 	token      atomic.Uint64

@@ -30,8 +30,6 @@ func (c *Client) Revoke(ctx context.Context, name string, token uint64, grace ti
 	return c.caller.Revoke(ctx, req)
 }
 
-var _ wire.Revoker = (*caller)(nil)
-
 // Revoke treats "not held" and "not found" as success if an earlier try may have been applied, because
 // the holder has then most likely released the lock in response to it.
 func (c *caller) Revoke(ctx context.Context, req wire.RevokeRequest) (sema.Info, error) {

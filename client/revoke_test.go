@@ -126,7 +126,7 @@ func TestRevokeErrors(t *testing.T) {
 }
 
 func TestRevokeOnOlderNode(t *testing.T) {
-	local := transport.NewLocal(transport.ServerConfig{NodeID: "old", Backend: noWatchBackend{new(fakenode.Node)}})
+	local := transport.NewLocal(transport.ServerConfig{NodeID: "old", Backend: fakenode.Default{}})
 	c := client.NewLocal(local, nil)
 	defer local.Stop()
 	defer c.Close()

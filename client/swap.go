@@ -12,9 +12,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-var _ wire.Swapper = (*caller)(nil)
-
-// Swap implements [wire.Swapper]. All tries carry the same attempt, so the request takes effect at most once. If req
+// Swap implements [wire.ClientAPI]. All tries carry the same attempt, so the request takes effect at most once. If req
 // has no attempt, Swap allocates one.
 func (c *caller) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResult, error) {
 	if err := (wire.SwapRequest{Steps: req.Steps}).Validate(); err != nil {

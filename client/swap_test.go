@@ -14,7 +14,7 @@ import (
 )
 
 func swap(ctx context.Context, c *client.Client, steps ...wire.SwapStep) (wire.SwapResult, error) {
-	return c.Backend().(wire.Swapper).Swap(ctx, wire.SwapRequest{Steps: steps})
+	return c.Backend().Swap(ctx, wire.SwapRequest{Steps: steps})
 }
 
 var grantForever = wire.SwapStep{Name: "a", Action: wire.SwapGrant, Owner: "me", TTL: wire.NoTTL}

@@ -17,7 +17,6 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -318,14 +317,11 @@ func TestWatchRetriesFullNode(t *testing.T) {
 	})
 }
 
-// noWatchBackend hides the Watch method of a backend.
-type noWatchBackend struct{ wire.Backend }
-
 func TestWatchSkipsOldNodes(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
 		var endpoints []string
 		for range 7 { // more than the client's limit on rejections by an intermediary
-			addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "old", Backend: noWatchBackend{new(fakenode.Node)}})
+			addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "old", Backend: fakenode.Default{}})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -16,7 +16,6 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/internal/wire"
 )
 
 func takeBackup(t testing.TB, c *client.Client) []byte {
@@ -104,7 +103,7 @@ func (h *history) takeBackupSlowly(t testing.TB, leader *cluster.Node) []byte {
 	t.Helper()
 	var file bytes.Buffer
 	chunks := 0
-	err := leader.Backend().(wire.Saver).Save(t.Context(), sema.SaveRequest{}, writerFunc(func(p []byte) (int, error) {
+	err := leader.Backend().Save(t.Context(), sema.SaveRequest{}, writerFunc(func(p []byte) (int, error) {
 		if chunks++; chunks == 4 {
 			leader.HandOver()
 		}
@@ -175,7 +174,7 @@ func TestConcurrentBackupIsRejected(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		node := h.leader()
-		saver := node.Backend().(wire.Saver)
+		saver := node.Backend()
 		begun := make(chan struct{})
 		proceed := make(chan struct{})
 		full := errors.New("no space left on device")

@@ -58,7 +58,7 @@ func (h *busyHarness) setBusy(ids ...string) {
 
 func (h *busyHarness) moveLeadership(id string) {
 	h.t.Helper()
-	if _, err := h.leader().Backend().(wire.Membership).TransferLeadership(testContext(h.t), id); err != nil {
+	if _, err := h.leader().Backend().TransferLeadership(testContext(h.t), id); err != nil {
 		h.t.Fatal(err)
 	}
 	testutil.Until(h.t, id+" leads", h.nodes[id].IsLeader)

@@ -36,7 +36,7 @@ rules:
 func (h *harness) clientCount() int {
 	h.t.Helper()
 	var file bytes.Buffer
-	if err := h.leader().Backend().(wire.Saver).Save(testContext(h.t), sema.SaveRequest{}, &file); err != nil {
+	if err := h.leader().Backend().Save(testContext(h.t), sema.SaveRequest{}, &file); err != nil {
 		h.t.Fatal(err)
 	}
 	m, _ := loadBackup(h.t, file.Bytes())

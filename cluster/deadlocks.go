@@ -9,7 +9,7 @@ import (
 	"github.com/semanode/sema/internal/wire"
 )
 
-// Deadlocks implements [wire.Historian]. A deposed leader cannot respond, because its waiters may have moved on.
+// Deadlocks implements [wire.Backend]. A deposed leader cannot respond, because its waiters may have moved on.
 func (b backend) Deadlocks(ctx context.Context, req wire.DeadlocksRequest) ([]sema.Deadlock, error) {
 	if err := req.Validate(); err != nil {
 		return nil, err

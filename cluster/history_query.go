@@ -22,7 +22,7 @@ const (
 	appliedPollPeriod  = 10 * time.Millisecond
 )
 
-// History implements [wire.Historian].
+// History implements [wire.Backend].
 func (b backend) History(ctx context.Context, req wire.HistoryRequest) (sema.History, error) {
 	if err := req.Validate(); err != nil {
 		return sema.History{}, err
@@ -37,7 +37,7 @@ func (b backend) History(ctx context.Context, req wire.HistoryRequest) (sema.His
 	}.run(ctx, b, req)
 }
 
-// Rank implements [wire.Historian].
+// Rank implements [wire.Backend].
 func (b backend) Rank(ctx context.Context, req wire.RankRequest) (sema.Ranking, error) {
 	if err := req.Validate(); err != nil {
 		return sema.Ranking{}, err

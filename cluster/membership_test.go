@@ -328,7 +328,7 @@ func TestInvalidMembershipChangesAreRejected(t *testing.T) {
 		if _, err := c.TransferLeadership(ctx, "n9"); !errors.Is(err, sema.ErrNotFound) {
 			t.Errorf("transfer to an unknown node: got %v, want ErrNotFound", err)
 		}
-		members := h.leader().Backend().(wire.Membership)
+		members := h.leader().Backend()
 		for name, c := range map[string]struct {
 			req  wire.JoinRequest
 			want error
@@ -502,7 +502,7 @@ func TestAddressChangeOfNonMemberIsRejected(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
-		members := h.leader().Backend().(wire.Membership)
+		members := h.leader().Backend()
 		_, err := members.Join(context.Background(), wire.JoinRequest{ID: "n4", Incarnation: [16]byte{4}, RaftAddr: "127.0.0.1:1", Moves: true, Level: fsm.Level,
 			Protocol: wire.CurrentProtocol})
 		if !errors.Is(err, sema.ErrNotFound) {
@@ -520,7 +520,7 @@ func TestDuplicateRemovalKeepsNewIncarnation(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		ctx := testContext(t)
 		h.kill("n1")
-		membership := func() wire.Membership { return h.leader().Backend().(wire.Membership) }
+		membership := func() wire.Backend { return h.leader().Backend() }
 		var name string
 		retryOnLeader := func(do func() error) {
 			t.Helper()

@@ -325,7 +325,7 @@ func TestPrefixReleaseEndsWholeMultiLocks(t *testing.T) {
 		mustHold(t, c.WithTerms(also("jobs/1", "jobs/2")), "other", time.Hour)
 		mustHold(t, c, "kept", time.Hour)
 		beginWait(t, c.WithTerms(also("kept")), "jobs/reserved", time.Hour)
-		forcer := h.leader().Backend().(wire.Forcer)
+		forcer := h.leader().Backend()
 		counted, err := forcer.CountHolds(t.Context(), wire.HoldsRequest{Prefix: "jobs/"})
 		if err != nil || counted.Holds != 2 {
 			t.Fatalf("counted %+v, %v, want 2", counted, err)

@@ -150,7 +150,7 @@ func TestLeaderNeitherAddsNorMovesNodeThatIsTooOld(t *testing.T) {
 			"add":  {ID: "n4", Incarnation: [16]byte{4}, RaftAddr: h.freeAddr(), Level: fsm.Level},
 			"move": {ID: follower, RaftAddr: copyAddr, Level: fsm.Level, Moves: true},
 		} {
-			_, err := h.leader().Backend().(wire.Membership).Join(t.Context(), req)
+			_, err := h.leader().Backend().Join(t.Context(), req)
 			if !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "too old") {
 				t.Errorf("%s: got %v, want ErrMembership because of the release", name, err)
 			}

@@ -86,7 +86,7 @@ func TestCutOffLockIsReclaimedAtItsDeadline(t *testing.T) {
 			held := mustHold(t, c.WithTerms(terms), "a", ttl)
 			if reason == sema.Revoked {
 				req := wire.RevokeRequest{Name: "a", Token: held.Token, Grace: renewable}
-				if _, err := backend.(wire.Revoker).Revoke(t.Context(), req); err != nil {
+				if _, err := backend.Revoke(t.Context(), req); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -31,7 +31,7 @@ func asAttempt(req wire.SwapRequest) wire.SwapRequest {
 func trySwap(t *testing.T, n *cluster.Node, req wire.SwapRequest) (r wire.SwapResult, err error) {
 	t.Helper()
 	testutil.Eventually(t, "the leader accepts or rejects swaps", func() error {
-		if r, err = n.Backend().(wire.Swapper).Swap(t.Context(), req); errors.Is(err, sema.ErrOverloaded) {
+		if r, err = n.Backend().Swap(t.Context(), req); errors.Is(err, sema.ErrOverloaded) {
 			return err
 		}
 		return nil
@@ -54,7 +54,7 @@ func TestSwapThroughFollowerIsCounted(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 3, nil)
 		s.awaitCurrentLevel()
-		swapper := s.clientAt(s.follower(), "", false).Backend().(wire.Swapper)
+		swapper := s.clientAt(s.follower(), "", false).Backend()
 		var token uint64
 		for _, action := range []wire.SwapAction{wire.SwapGrant, wire.SwapGrant, wire.SwapEnd} {
 			r, err := swapper.Swap(t.Context(), swapStep(action, "a", token, time.Hour))

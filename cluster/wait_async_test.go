@@ -44,7 +44,7 @@ func (a *asyncCall) Placed(p sema.Place) {
 // asyncWait is the waitMethod that uses StartWait and EndWait, as the stream server does.
 func asyncWait(n *cluster.Node) func(context.Context, wire.AcquireRequest, func(sema.Place)) (sema.Info, error) {
 	return func(ctx context.Context, req wire.AcquireRequest, notify func(sema.Place)) (sema.Info, error) {
-		b := n.Backend().(wire.WaitStarter)
+		b := n.Backend()
 		a := &asyncCall{done: make(chan struct{}), notify: notify}
 		a.Call = wire.Call{Method: wire.MethodWait, Name: req.Name, Owner: req.Owner, Timeout: req.Timeout, Attempt: req.Attempt, Retry: req.Retry, Positions: req.Positions}
 		a.Deadline, _ = ctx.Deadline()

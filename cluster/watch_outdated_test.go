@@ -28,7 +28,7 @@ type nodeWatch struct {
 func startNodeWatch(t *testing.T, n *cluster.Node) nodeWatch {
 	w := nodeWatch{synced: make(chan struct{}), ended: make(chan error, 1)}
 	go func() {
-		w.ended <- n.Backend().(wire.Watcher).Watch(t.Context(), wire.WatchRequest{}, func(change wire.EncodedChange) error {
+		w.ended <- n.Backend().Watch(t.Context(), wire.WatchRequest{}, func(change wire.EncodedChange) error {
 			if wire.DecodeChange(change).GetSynced() {
 				close(w.synced)
 			}

@@ -100,7 +100,7 @@ func TestWatchEndsWhenNodeCloses(t *testing.T) {
 		watching := make(chan struct{}, 1)
 		ended := make(chan error, 1)
 		go func() {
-			ended <- node.Backend().(wire.Watcher).Watch(testContext(t), wire.WatchRequest{}, func(wire.EncodedChange) error {
+			ended <- node.Backend().Watch(testContext(t), wire.WatchRequest{}, func(wire.EncodedChange) error {
 				watching <- struct{}{}
 				return nil
 			})
@@ -110,7 +110,7 @@ func TestWatchEndsWhenNodeCloses(t *testing.T) {
 		if err := <-ended; !errors.Is(err, sema.ErrClosed) {
 			t.Errorf("running watch: got %v, want ErrClosed", err)
 		}
-		if err := node.Backend().(wire.Watcher).Watch(testContext(t), wire.WatchRequest{}, nil); !errors.Is(err, sema.ErrClosed) {
+		if err := node.Backend().Watch(testContext(t), wire.WatchRequest{}, nil); !errors.Is(err, sema.ErrClosed) {
 			t.Errorf("new watch: got %v, want ErrClosed", err)
 		}
 	})

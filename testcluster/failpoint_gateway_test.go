@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/redis"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/testcluster/internal/redisload"
 )
@@ -38,18 +39,18 @@ func TestFailpointsOfSwap(t *testing.T) {
 
 // TestFailpointOfCommandOrder reverses each batch, which keeps the history linearizable.
 func TestFailpointOfCommandOrder(t *testing.T) {
-	violations := runGateways(t, 0, 0, func(s wire.Swapper) wire.Swapper { return reversingSwapper{s} }).violations
+	violations := runGateways(t, 0, 0, func(s redis.Backend) redis.Backend { return reversingSwapper{s} }).violations
 	if !errors.Is(violations, redisload.ErrOutOfOrder) || errors.Is(violations, redisload.ErrNotLinearizable) {
 		t.Errorf("got %v, want only a wrong order", violations)
 	}
 }
 
-type reversingSwapper struct{ wire.Swapper }
+type reversingSwapper struct{ redis.Backend }
 
 func (s reversingSwapper) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResult, error) {
 	req.Steps = slices.Clone(req.Steps)
 	slices.Reverse(req.Steps)
-	result, err := s.Swapper.Swap(ctx, req)
+	result, err := s.Backend.Swap(ctx, req)
 	slices.Reverse(result.Keys)
 	return result, err
 }

@@ -37,7 +37,7 @@ func TestGatewayChaos(t *testing.T) {
 	if duration == 0 && testutil.LongEnabled() {
 		duration = 10 * time.Minute
 	}
-	run := runGateways(t, *gatewaySeed, duration, func(s wire.Swapper) wire.Swapper { return delayingSwapper{s} })
+	run := runGateways(t, *gatewaySeed, duration, func(s redis.Backend) redis.Backend { return delayingSwapper{s} })
 	t.Log(run)
 	if err := errors.Join(run.violations, run.checkConclusive()); err != nil {
 		t.Errorf("seed %d: %v\nfaults:\n%s", run.opts.Seed, err, strings.Join(run.events, "\n"))
@@ -76,7 +76,7 @@ type gatewayRun struct {
 }
 
 // swapperWrapper, if not nil, changes how a gateway's swaps reach the cluster.
-type swapperWrapper func(wire.Swapper) wire.Swapper
+type swapperWrapper func(redis.Backend) redis.Backend
 
 // runGateways runs gatewaySchedule, and then random faults for the given time.
 func runGateways(t *testing.T, seed uint64, random time.Duration, wrap swapperWrapper) *gatewayRun {
@@ -231,11 +231,11 @@ func (g *gateway) start() error {
 		return err
 	}
 	g.writing = make(chan struct{})
-	swapper := cl.Backend().(wire.Swapper)
+	var swapper redis.Backend = cl.Backend()
 	if g.wrap != nil {
 		swapper = g.wrap(swapper)
 	}
-	server, err := redis.Open(redis.Config{Swapper: notifyingSwapper{swapper, g.writing}, CommandTimeout: 6 * time.Second})
+	server, err := redis.Open(redis.Config{Backend: notifyingSwapper{swapper, g.writing}, CommandTimeout: 6 * time.Second})
 	if err != nil {
 		return errors.Join(err, cl.Close())
 	}
@@ -266,7 +266,7 @@ func (g *gateway) kill() {
 
 // notifyingSwapper notifies a waiting receiver when a write has probably reached the leader but has no response yet.
 type notifyingSwapper struct {
-	wire.Swapper
+	redis.Backend
 	writing chan<- struct{}
 }
 
@@ -279,20 +279,20 @@ func (s notifyingSwapper) Swap(ctx context.Context, req wire.SwapRequest) (wire.
 			}
 		}).Stop()
 	}
-	return s.Swapper.Swap(ctx, req)
+	return s.Backend.Swap(ctx, req)
 }
 
 // delayingSwapper reports an unknown outcome for some swaps at once, and delivers them a little later.
-type delayingSwapper struct{ wire.Swapper }
+type delayingSwapper struct{ redis.Backend }
 
 func (s delayingSwapper) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResult, error) {
 	if len(req.Steps) <= 2 || rand.N(10) > 0 { // only pipelines have larger batches
-		return s.Swapper.Swap(ctx, req)
+		return s.Backend.Swap(ctx, req)
 	}
 	time.AfterFunc(rand.N(10*time.Millisecond), func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		_, _ = s.Swapper.Swap(ctx, req) // nothing waits for the response
+		_, _ = s.Backend.Swap(ctx, req) // nothing waits for the response
 	})
 	return wire.SwapResult{}, sema.ErrOutcomeUnknown
 }

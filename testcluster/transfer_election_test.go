@@ -10,7 +10,6 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/internal/wire"
 )
 
 // A successor with a slow disk needs long to store its vote, and usually loses the election that the transfer starts.
@@ -49,7 +48,7 @@ func checkTransferToSlowDisk(t *testing.T, c *Cluster, named bool) (lost bool) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	reported, err := leader.Backend().(wire.Membership).TransferLeadership(ctx, requested)
+	reported, err := leader.Backend().TransferLeadership(ctx, requested)
 	winner := leader.Leader().ID
 	lost = !slices.Contains(successors, winner)
 	namesWinner := errors.Is(err, sema.ErrMembership) && strings.Contains(err.Error(), "node "+winner+" was elected")

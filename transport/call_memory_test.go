@@ -468,7 +468,7 @@ func TestUnauthenticatedRequestsReserveNoMemory(t *testing.T) {
 			cfg.MaxConns = 100
 			cfg.HTTP = transport.HTTPServiceFunc(func(g *transport.Gateway) http.Handler {
 				return http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-					_, release, _ := g.Backend(r).(wire.Reserver).Reserve(r.Context(), wire.PriorityOrdinary, 0)
+					_, release, _ := g.Backend(r).Reserve(r.Context(), wire.PriorityOrdinary, 0)
 					defer release()
 					reserved, _ = waits.CallMemory()
 				})

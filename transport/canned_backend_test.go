@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/wire"
 )
 
 // cannedBackend records requests and returns fixed, fully populated responses, or a fixed error.
 type cannedBackend struct {
+	fakenode.Default
 	mu       sync.Mutex
 	err      error
 	received []any

@@ -4,12 +4,12 @@
 // An [rpcclient.Stream] multiplexes a client's concurrent calls over one gRPC stream, the Exchange method. A
 // [Server] receives them, as well as calls that use their own gRPC method and, through a [Gateway],
 // HTTP requests. For every protocol, it authenticates the client, checks its permissions and limits,
-// and passes the call to the node's [wire.Backend]. [wire.Starter] and [wire.WaitStarter] avoid a goroutine per call.
+// and passes the call to the node's [wire.Backend]. [wire.Backend.Start] avoids a goroutine per call.
 //
 // On a follower, the Backend returns [sema.NotLeaderError], and the Server forwards the call to the
 // leader, once and with the same deadline. If there is no leader, the call waits for one.
 //
-// [wire.Backend.Wait] runs for as long as the caller is queued. If the leader changes, the call returns
+// [wire.LockAPI.Wait] runs for as long as the caller is queued. If the leader changes, the call returns
 // to the client, which resumes its queue position on the new leader. [Local] provides the same
 // service as a Server to callers in the same process. [wire.ErrorToStatus] and [wire.ErrorFromStatus] convert
 // errors to and from gRPC statuses, using a single table.

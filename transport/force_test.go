@@ -42,14 +42,11 @@ func (f *forceNode) EndHolds(ctx context.Context, req wire.HoldsRequest) (wire.H
 func TestMissingMethodErrorNamesTheNode(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		addr := runGRPC(t, grpc.NewServer()) // has no Force service
-		follower := serve(t, "n2", newPeers(t))
-		follower.follow("n1", addr)
 		follows := &forceNode{errs: []error{&sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: addr}}, &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: addr}}}}
 		newer := serveBackend(t, "n3", follows, newPeers(t), nil)
 		for name, tc := range map[string]struct{ endpoint, message string }{
 			"called by a client":     {addr, addr + " runs a version"},
 			"called by a newer node": {newer.addr, "node n1 (the leader) runs a version"},
-			"backend without Forcer": {follower.addr, follower.addr + " runs a version"},
 		} {
 			c, err := client.New(client.Config{Endpoints: []string{tc.endpoint}, DialOptions: []grpc.DialOption{grpc.WithContextDialer(dialer(t))}})
 			if err != nil {

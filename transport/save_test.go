@@ -103,13 +103,10 @@ func TestSaveToleratesSlowBackend(t *testing.T) {
 	}
 }
 
-// Backup errors keep their identity. A backend that does not support backups returns Unimplemented.
+// Backup errors keep their identity.
 func TestSaveErrorsKeepIdentity(t *testing.T) {
 	t.Parallel()
 	unused := &saveStream{ctx: t.Context(), read: func(*semav1.SaveResponse) error { return errors.New("unexpected send") }}
-	if err := transport.SaveOver(&cannedBackend{}, &semav1.SaveRequest{}, unused); status.Code(err) != codes.Unimplemented {
-		t.Errorf("backend without Saver: %v", err)
-	}
 	b := &saver{ended: make(chan error, 1)}
 	for _, want := range []error{sema.ErrOverloaded, sema.ErrNotLeader, sema.ErrClosed} {
 		b.fail(want)

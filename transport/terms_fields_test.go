@@ -262,14 +262,17 @@ func throughIsolateOptions(t *testing.T, terms sema.Terms) sema.Terms {
 	return got
 }
 
-type anonymousBackend struct{ *fakenode.Node }
+type anonymousBackend struct {
+	*fakenode.Node
+	httpapi.NoMemoryLimit
+}
 
 func (anonymousBackend) Identity() string { return "" }
 
 // throughHTTP covers the request, and checks that the description of the holder has the same options.
 func throughHTTP(t *testing.T, terms sema.Terms) sema.Terms {
 	node := new(fakenode.Node)
-	handler := httpapi.New(httpapi.Config{Backend: func(*http.Request) httpapi.Backend { return anonymousBackend{node} }})
+	handler := httpapi.New(httpapi.Config{Backend: func(*http.Request) httpapi.Backend { return anonymousBackend{Node: node} }})
 	send := func(method, path string, body []byte) []byte {
 		w := httptest.NewRecorder()
 		handler.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), method, "http://127.0.0.1"+path, bytes.NewReader(body)))

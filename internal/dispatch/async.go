@@ -12,17 +12,16 @@ import (
 )
 
 // Async runs the concurrent calls of one connection. On the leader they need no goroutine each,
-// because the backend completes them (see [wire.Starter]). Only a call that must block, for example
+// because the backend completes them (see [wire.Backend.Start]). Only a call that must block, for example
 // to be forwarded, gets a goroutine.
 //
 // One goroutine, usually the connection's reader, calls all methods of an Async.
 type Async struct {
 	caller  *Caller
 	ctx     context.Context
-	starter wire.Starter     // nil if the backend is not one
-	waiter  wire.WaitStarter // nil if the backend is not one
-	penalty time.Duration    // see Throttle
-	running sync.WaitGroup   // the goroutines of blocking calls
+	backend wire.Backend
+	penalty time.Duration  // see Throttle
+	running sync.WaitGroup // the goroutines of blocking calls
 	unwatch []func()
 
 	mu    sync.Mutex
@@ -54,9 +53,7 @@ type Receiver interface {
 
 // Async returns an Async whose calls run until ctx is done. The adapter must close it.
 func (c *Caller) Async(ctx context.Context) *Async {
-	a := &Async{caller: c, ctx: ctx}
-	a.starter, _ = c.d.cfg.Backend.(wire.Starter)
-	a.waiter, _ = c.d.cfg.Backend.(wire.WaitStarter)
+	a := &Async{caller: c, ctx: ctx, backend: c.d.cfg.Backend}
 	c.d.cfg.Calls.countStreams(1)
 	stop := context.AfterFunc(c.d.stopping, a.endWaits)
 	a.unwatch = append(a.unwatch, func() { stop() })
@@ -109,7 +106,7 @@ func (a *Async) Start(call *Call, received time.Time, to Receiver) {
 
 // startCall starts a call other than a wait without a goroutine, and reports whether that was possible.
 func (a *Async) startCall(call *Call) bool {
-	return a.starter != nil && call.request.reserveStarted(&call.Call) && a.starter.Start(&call.Started)
+	return call.request.reserveStarted(&call.Call) && a.backend.Start(&call.Started)
 }
 
 // Cancel signals that the caller no longer needs the response. The call is still completed.
@@ -124,11 +121,11 @@ func (a *Async) Cancel(call *Call) {
 	case cancel != nil:
 		cancel()
 	case call.Method != wire.MethodWait:
-		a.starter.Abandon(&call.Started)
+		a.backend.Abandon(&call.Started)
 	case !call.Deadline.IsZero() && time.Until(call.Deadline) <= deadlineSlack: // see untilDeadline
-		a.waiter.EndWait(&call.Started, context.DeadlineExceeded)
+		a.backend.EndWait(&call.Started, context.DeadlineExceeded)
 	default:
-		a.waiter.EndWait(&call.Started, context.Canceled)
+		a.backend.EndWait(&call.Started, context.Canceled)
 	}
 }
 
@@ -159,7 +156,7 @@ func (a *Async) run(call *Call) bool {
 // startWait starts a wait without a goroutine, and reports whether that was possible. A traced wait
 // needs a goroutine for its spans.
 func (a *Async) startWait(call *Call) bool {
-	if a.waiter == nil || call.Span != nil {
+	if call.Span != nil {
 		return false
 	}
 	waits := a.caller.d.cfg.Waits
@@ -169,7 +166,7 @@ func (a *Async) startWait(call *Call) bool {
 		return true
 	}
 	call.reserved = uint32(bytes)
-	if !a.waiter.StartWait(&call.Started) {
+	if !a.backend.StartWait(&call.Started) {
 		call.reserved = 0
 		waits.release(bytes)
 		return false
@@ -179,7 +176,7 @@ func (a *Async) startWait(call *Call) bool {
 	if waiting {
 		a.track(call, true)
 		if !call.Deadline.IsZero() {
-			call.timer = time.AfterFunc(time.Until(call.Deadline), func() { a.waiter.EndWait(&call.Started, context.DeadlineExceeded) })
+			call.timer = time.AfterFunc(time.Until(call.Deadline), func() { a.backend.EndWait(&call.Started, context.DeadlineExceeded) })
 		}
 	}
 	call.mu.Unlock()
@@ -215,7 +212,7 @@ func (a *Async) endWaits() {
 // endIfRevoked ends a wait that has no goroutine in the same cases as [request.wait].
 func (a *Async) endIfRevoked(call *Call) {
 	if a.caller.d.stopping.Err() != nil || call.request.recheck(target{name: call.Name, terms: call.Terms}) != nil {
-		a.waiter.EndWait(&call.Started, context.Canceled)
+		a.backend.EndWait(&call.Started, context.Canceled)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 
 // Do executes a call and stores its response in it. If call.Err is already set, because the call is
 // malformed, the call is authorized and counted but not executed. For a Wait, onPosition is called
-// as for [wire.Backend.Wait].
+// as for [wire.LockAPI.Wait].
 func (c *Caller) Do(ctx context.Context, call *wire.Call, onPosition func(sema.Place)) {
 	ctx, release := c.bind(ctx)
 	defer release()

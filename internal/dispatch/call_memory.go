@@ -113,8 +113,13 @@ func isReserved(ctx context.Context) bool {
 	return ok && !r.released.Load()
 }
 
-// Reserve implements [wire.Reserver]. It reserves nothing for an unauthenticated caller. The denial of such a caller is
-// delayed, so it could otherwise use up the budget.
+// Reserve reserves the memory for one request, plus extraBytes. Each call reserves its own memory, so an adapter needs
+// Reserve only if a request also waits outside of the dispatcher, for example between two tries. Until release is called,
+// the reservation covers the calls with the returned context, and a further Reserve with that context does nothing. If
+// the memory is used up, the error matches [sema.ErrOverloaded] or [sema.ErrNotLeader].
+//
+// Reserve reserves nothing for an unauthenticated caller. The denial of such a caller is delayed, so it could otherwise
+// use up the budget.
 func (c *Caller) Reserve(ctx context.Context, priority wire.Priority, extraBytes uint64) (_ context.Context, release func(), err error) {
 	waits := c.d.cfg.Waits
 	unauthenticated := c.d.cfg.Access != nil && c.Identity() == ""

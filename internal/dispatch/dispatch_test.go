@@ -17,13 +17,12 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/wire"
 )
 
 // grantingBackend grants every acquire without blocking.
-type grantingBackend struct{ wire.Backend }
-
-func (grantingBackend) Abandon(*wire.Started) {}
+type grantingBackend struct{ fakenode.Default }
 
 func (grantingBackend) Start(s *wire.Started) bool {
 	s.Info = sema.Info{Status: sema.Acquired, Token: 1}

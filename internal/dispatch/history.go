@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema/internal/wire"
 )
 
-// History implements [wire.Historian]. It returns only the locks that have a name that the caller may read.
+// History implements [wire.Backend]. It returns only the locks that have a name that the caller may read.
 func (c *Caller) History(ctx context.Context, req wire.HistoryRequest) (sema.History, error) {
 	t := target{name: req.Prefix, within: req.Within}
 	return serve(ctx, c, cmdHistory, t, func(ctx context.Context, r *request) (sema.History, error) {
@@ -21,7 +21,7 @@ func (c *Caller) History(ctx context.Context, req wire.HistoryRequest) (sema.His
 	})
 }
 
-// Rank implements [wire.Historian]. It ranks only the names that the caller may read.
+// Rank implements [wire.Backend]. It ranks only the names that the caller may read.
 func (c *Caller) Rank(ctx context.Context, req wire.RankRequest) (sema.Ranking, error) {
 	t := target{name: req.Prefix, within: req.Within}
 	return serve(ctx, c, cmdRank, t, func(ctx context.Context, r *request) (sema.Ranking, error) {
@@ -37,7 +37,7 @@ func (c *Caller) Rank(ctx context.Context, req wire.RankRequest) (sema.Ranking, 
 	})
 }
 
-// Deadlocks implements [wire.Historian]. It returns only the deadlocks that involve a name that the caller may read.
+// Deadlocks implements [wire.Backend]. It returns only the deadlocks that involve a name that the caller may read.
 func (c *Caller) Deadlocks(ctx context.Context, req wire.DeadlocksRequest) ([]sema.Deadlock, error) {
 	t := target{name: req.Prefix, within: req.Within}
 	return serve(ctx, c, cmdDeadlocks, t, func(ctx context.Context, r *request) ([]sema.Deadlock, error) {

@@ -13,12 +13,13 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/wire"
 )
 
 // revealingBackend returns results that mention names outside "mine/". It records the prefixes of the last request.
 type revealingBackend struct {
-	wire.Backend
+	fakenode.Default
 	within []string
 }
 

@@ -13,12 +13,13 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/wire"
 )
 
 // cannedSwapper records its requests, and returns keys.
 type cannedSwapper struct {
-	wire.Backend
+	fakenode.Default
 	keys     []wire.KeyState
 	requests []wire.SwapRequest
 }

@@ -7,9 +7,7 @@ import (
 	"github.com/semanode/sema/internal/wire"
 )
 
-var _ wire.Swapper = (*Node)(nil)
-
-// Swap implements [wire.Swapper]. It reclaims expired locks only if ReclaimExpired is set.
+// Swap implements [wire.Backend]. It reclaims expired locks only if ReclaimExpired is set.
 func (n *Node) Swap(ctx context.Context, req wire.SwapRequest) (result wire.SwapResult, err error) {
 	if err := req.Validate(); err != nil {
 		return result, err

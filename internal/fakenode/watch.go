@@ -25,9 +25,7 @@ type watcher struct {
 	wake    chan struct{} // capacity 1; signals pending changes
 }
 
-var _ wire.Watcher = (*Node)(nil)
-
-// Watch implements [wire.Watcher].
+// Watch implements [wire.Backend].
 func (n *Node) Watch(ctx context.Context, req wire.WatchRequest, send func(wire.EncodedChange) error) error {
 	w := &watcher{prefix: req.Prefix, wake: make(chan struct{}, 1)}
 	started := false

@@ -215,7 +215,7 @@ func FuzzBatch(tf *testing.F) {
 }
 
 func TestBatchesInProgressAreLimited(t *testing.T) {
-	a := api{Config: Config{Backend: func(*http.Request) Backend { return nil }}} // invalid calls need no backend
+	a := api{Config: Config{Backend: func(*http.Request) Backend { return fakeBackend{} }}} // invalid calls need no backend
 	send := func(method string, calls int) error {
 		list := strings.Join(slices.Repeat([]string{callOf(method, `{"name": 1}`)}, calls), ",")
 		_, err := a.batch(&http.Request{}, &batchRequest{Calls: rawJSON("[" + list + "]")})

@@ -10,12 +10,14 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/wire"
 )
 
 // stubBackend grants every request immediately.
 type stubBackend struct {
-	Backend
+	fakenode.Default
+	NoMemoryLimit
 	lock sema.Info
 }
 

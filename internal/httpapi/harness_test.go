@@ -21,6 +21,7 @@ type harness struct {
 
 type fakeBackend struct {
 	*fakenode.Node
+	NoMemoryLimit
 	identity string
 }
 
@@ -34,7 +35,7 @@ func newHarness(t *testing.T, cfg Config) *harness {
 // otherNode returns a harness for another node of the same cluster.
 func (h *harness) otherNode(cfg Config) *harness {
 	other := *h
-	cfg.Backend = func(*http.Request) Backend { return fakeBackend{other.node, other.caller} }
+	cfg.Backend = func(*http.Request) Backend { return fakeBackend{Node: other.node, identity: other.caller} }
 	other.handler = New(cfg)
 	return &other
 }

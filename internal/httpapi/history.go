@@ -36,19 +36,15 @@ func (req *historyRequest) toWire() (wire.HistoryRequest, error) {
 	return wire.HistoryRequest{HistoryQuery: q}, nil
 }
 
-// queryHistorian validates a request and passes it to a method of the backend.
-func queryHistorian[Request interface{ Validate() error }, Result any](a *api, r *http.Request, req Request,
-	method func(wire.Historian, context.Context, Request) (Result, error)) (result Result, err error) {
+// queryHistory validates a request and passes it to a method of the backend.
+func queryHistory[Request interface{ Validate() error }, Result any](a *api, r *http.Request, req Request,
+	method func(Backend, context.Context, Request) (Result, error)) (result Result, err error) {
 
 	if err := req.Validate(); err != nil {
 		return result, err
 	}
 	op := a.newOperation(a.Backend(r))
-	historian, ok := op.backend.(wire.Historian)
-	if !ok {
-		return result, wire.MissingMethodError("this server")
-	}
-	return invoke(r.Context(), &op, func(ctx context.Context, req Request) (Result, error) { return method(historian, ctx, req) }, req)
+	return invoke(r.Context(), &op, func(ctx context.Context, req Request) (Result, error) { return method(op.backend, ctx, req) }, req)
 }
 
 func (a *api) history(r *http.Request, req *historyRequest) (response, error) {
@@ -56,7 +52,7 @@ func (a *api) history(r *http.Request, req *historyRequest) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	page, err := queryHistorian(a, r, in, wire.Historian.History)
+	page, err := queryHistory(a, r, in, Backend.History)
 	return response{status: http.StatusOK, body: HistoryToJSON(page)}, err
 }
 
@@ -84,7 +80,7 @@ func (a *api) rank(r *http.Request, req *rankRequest) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	ranking, err := queryHistorian(a, r, wire.RankRequest{HistoryRequest: in, By: by}, wire.Historian.Rank)
+	ranking, err := queryHistory(a, r, wire.RankRequest{HistoryRequest: in, By: by}, Backend.Rank)
 	return response{status: http.StatusOK, body: RankingToJSON(ranking)}, err
 }
 
@@ -97,6 +93,6 @@ type deadlocksJSON struct {
 }
 
 func (a *api) deadlocks(r *http.Request, req *deadlocksRequest) (response, error) {
-	deadlocks, err := queryHistorian(a, r, wire.DeadlocksRequest{Prefix: req.Prefix}, wire.Historian.Deadlocks)
+	deadlocks, err := queryHistory(a, r, wire.DeadlocksRequest{Prefix: req.Prefix}, Backend.Deadlocks)
 	return response{status: http.StatusOK, body: deadlocksJSON{allToJSON(deadlocks, DeadlockToJSON)}}, err
 }

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -53,12 +52,5 @@ func TestHistoryRejectsInvalidQueries(t *testing.T) {
 		if n := len(h.node.Requests()); n != 0 {
 			h.t.Errorf("%d invalid requests reached the node", n)
 		}
-	})
-}
-
-func TestHistoryWithoutHistorian(t *testing.T) {
-	inBubble(t, Config{}, func(h *harness) {
-		h.handler = New(Config{Backend: func(*http.Request) Backend { return struct{ Backend }{} }})
-		h.want(501, "GET", "/v1/history", "")
 	})
 }

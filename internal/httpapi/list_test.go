@@ -13,7 +13,7 @@ import (
 
 // numberedLocks lists n locks whose names are the numbers from 1, in pages of 10.
 type numberedLocks struct {
-	Backend
+	fakeBackend
 	n     int
 	reads *int
 }

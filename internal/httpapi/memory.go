@@ -12,14 +12,11 @@ const (
 	secondTryBytes   = 8 << 10  // for each renewal, whose second try has another one; see [api.renew]
 )
 
-// reserve reserves the memory for all tries of a request, and for the pauses between them, if the backend has a limit.
-// See [wire.Reserver].
-func reserve(ctx context.Context, backend Backend, priority wire.Priority,
-	extraBytes uint64) (_ context.Context, release func(), err error) {
+// NoMemoryLimit provides Reserve for a [Backend] that does not limit the memory of its calls.
+type NoMemoryLimit struct{}
 
-	if reserver, ok := backend.(wire.Reserver); ok {
-		return reserver.Reserve(ctx, priority, extraBytes)
-	}
+// Reserve reserves nothing.
+func (NoMemoryLimit) Reserve(ctx context.Context, _ wire.Priority, _ uint64) (_ context.Context, release func(), err error) {
 	return ctx, func() {}, nil
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // lockWithoutTTL reports every name as held without a TTL.
-type lockWithoutTTL struct{ Backend }
+type lockWithoutTTL struct{ fakeBackend }
 
 func (lockWithoutTTL) Get(_ context.Context, req sema.GetRequest) (sema.GetResult, error) {
 	left := time.Duration(math.MaxInt64)

@@ -27,11 +27,7 @@ func (a *api) revoke(r *http.Request, req *revokeRequest) (response, error) {
 		return response{}, err
 	}
 	op := a.newOperation(a.Backend(r))
-	revoker, ok := op.backend.(wire.Revoker)
-	if !ok {
-		return response{}, wire.MissingMethodError("this server")
-	}
-	info, err := invoke(r.Context(), &op, revoker.Revoke, in)
+	info, err := invoke(r.Context(), &op, op.backend.Revoke, in)
 	return response{status: http.StatusOK, body: revokedJSON{info.Name, holderToJSON(info)}}, op.result(err)
 }
 

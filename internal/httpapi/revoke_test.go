@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -71,13 +70,6 @@ func TestRevokeReportsUnknownOutcome(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		h.node.Intercept(func(context.Context, any, func() error) error { return sema.ErrOutcomeUnknown })
 		h.want(504, "POST", "/v1/revoke", `{"name": "a", "token": "1"}`)
-	})
-}
-
-func TestRevokeWithoutRevoker(t *testing.T) {
-	inBubble(t, Config{}, func(h *harness) {
-		h.handler = New(Config{Backend: func(*http.Request) Backend { return struct{ Backend }{} }})
-		h.want(501, "POST", "/v1/revoke", `{"name": "a", "token": "1"}`)
 	})
 }
 

@@ -2,6 +2,7 @@ package redis
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/redis/keyspace"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -21,10 +24,16 @@ const (
 // MaxPasswordBytes is the maximum length of [Config].Password.
 const MaxPasswordBytes = 512
 
-// Config configures a [Server]. Only Swapper is required.
+// Backend is the part of [wire.LockAPI] that a [Server] needs.
+type Backend interface {
+	keyspace.Swapper
+	Status(ctx context.Context, req wire.StatusRequest) (sema.ClusterStatus, error)
+}
+
+// Config configures a [Server]. Only Backend is required.
 type Config struct {
-	// Swapper is the connection to the cluster. The Server does not close it.
-	Swapper wire.Swapper
+	// Backend is the connection to the cluster. The Server does not close it.
+	Backend Backend
 	// Password, if not empty, is required with AUTH or HELLO before any other command.
 	Password string
 	// MaxConnections limits the open connections of all listeners together.
@@ -45,7 +54,7 @@ type Config struct {
 // Validate returns all errors in the configuration, joined.
 func (c Config) Validate() error {
 	var errs []error
-	if c.Swapper == nil {
+	if c.Backend == nil {
 		errs = append(errs, errors.New("the gateway needs a connection to a cluster"))
 	}
 	if len(c.Password) > MaxPasswordBytes {

@@ -14,12 +14,14 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/redis/resp"
 	"github.com/semanode/sema/internal/wire"
 )
 
-// memory is a [wire.Swapper] without a cluster.
+// memory is a [Backend] without a cluster.
 type memory struct {
+	fakenode.Default
 	mu     sync.Mutex
 	locks  map[string]wire.KeyState
 	token  uint64
@@ -168,7 +170,7 @@ func run(t *testing.T, config Config, test func(t *testing.T, g *gateway)) {
 }
 
 func start(t *testing.T, config Config, cluster *memory) *gateway {
-	config.Swapper = cluster
+	config.Backend = cluster
 	server, err := Open(config)
 	if err != nil {
 		t.Fatal(err)

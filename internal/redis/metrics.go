@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/semanode/sema/internal/redis/keyspace"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -114,7 +115,7 @@ func (m *metrics) limited(limit string) { m.limits.WithLabelValues(limit).Inc() 
 
 // measuredSwapper counts swaps by their result.
 type measuredSwapper struct {
-	swapper wire.Swapper
+	swapper keyspace.Swapper
 	metrics *metrics
 }
 

@@ -51,12 +51,11 @@ func (s *Server) Ready(ctx context.Context) error {
 func (s *Server) probe(ctx context.Context) error {
 	attempt := s.keyspace.BeginAttempt()
 	defer attempt.End()
-	_, err := s.config.Swapper.Swap(ctx, wire.SwapRequest{Steps: []wire.SwapStep{{Name: probeName}}, Attempt: attempt.Attempt})
-	backend, ok := s.config.Swapper.(wire.Backend)
-	if !ok || !errors.Is(err, sema.ErrDenied) {
+	_, err := s.config.Backend.Swap(ctx, wire.SwapRequest{Steps: []wire.SwapStep{{Name: probeName}}, Attempt: attempt.Attempt})
+	if !errors.Is(err, sema.ErrDenied) {
 		return err
 	}
-	status, err := backend.Status(ctx, wire.StatusRequest{})
+	status, err := s.config.Backend.Status(ctx, wire.StatusRequest{})
 	if errors.Is(err, sema.ErrDenied) {
 		return nil // a node accepted the credentials, and they allow no other check
 	}

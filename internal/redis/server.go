@@ -65,7 +65,7 @@ func Open(config Config) (*Server, error) {
 	}
 	s.SetPassword(config.Password)
 	s.metrics = newMetrics(s)
-	s.keyspace = keyspace.New(measuredSwapper{config.Swapper, s.metrics}, config.AllowPlainSet, s.config.Logger)
+	s.keyspace = keyspace.New(measuredSwapper{config.Backend, s.metrics}, config.AllowPlainSet, s.config.Logger)
 	if config.Metrics != nil {
 		if err := config.Metrics.Register(s.metrics); err != nil {
 			return nil, fmt.Errorf("register the gateway's metrics: %w", err)

@@ -181,7 +181,6 @@ func TestShutdownEndsWithItsContext(t *testing.T) {
 
 // restricted is a cluster whose access file denies the name that Ready reads.
 type restricted struct {
-	wire.Backend
 	leader bool
 }
 
@@ -204,7 +203,7 @@ func TestReady(t *testing.T) {
 			t.Errorf("Ready returned %v", err)
 		}
 		for _, leader := range []bool{false, true} {
-			server, err := Open(Config{Swapper: restricted{leader: leader}})
+			server, err := Open(Config{Backend: restricted{leader: leader}})
 			if err != nil {
 				t.Fatal(err)
 			}

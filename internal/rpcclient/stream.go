@@ -129,7 +129,7 @@ type pendingCall struct {
 
 // Do makes a call and stores the response in c. c.Err is a gRPC status. If sent is false, the call
 // never left this process and had no effect. If within is not zero, it limits the time until the
-// response. For a Wait, Do calls onPosition on the calling goroutine, as [wire.Backend.Wait] does.
+// response. For a Wait, Do calls onPosition on the calling goroutine, as [wire.LockAPI.Wait] does.
 func (s *Stream) Do(ctx context.Context, c *wire.Call, within time.Duration, onPosition func(sema.Place)) (sent bool) {
 	var deadline time.Time
 	if within > 0 {

@@ -61,17 +61,7 @@ type Answer struct {
 	Leader   string        // the leader's client address, if the call was forwarded
 }
 
-// A Starter is a [Backend] that can run calls asynchronously, without a goroutine for each.
-type Starter interface {
-	// Start starts a call and returns true. The call is then completed exactly once, now or later, on
-	// any goroutine. If starting the call could block, Start does nothing and returns false.
-	Start(s *Started) bool
-	// Abandon signals that the caller is no longer waiting. A call that has not begun to execute then
-	// has no effect. The call is completed in either case.
-	Abandon(s *Started)
-}
-
-// Started is a call that a [Starter] is running.
+// Started is a call that a [Backend] runs asynchronously.
 type Started struct {
 	Call
 	// Deadline is the caller's deadline, by this process's clock. A call that has not begun to execute
@@ -81,7 +71,7 @@ type Started struct {
 	By Asker
 	// Span is the call's span, or nil if the call is not traced.
 	Span trace.Span
-	// Handle is reserved for the Starter's own use.
+	// Handle is reserved for the Backend's own use.
 	Handle any
 }
 
@@ -123,18 +113,6 @@ func (c *Call) Unary(ctx context.Context, to semav1.SemaClient, onPosition func(
 		a.Err = errors.ErrUnsupported
 	}
 	return a
-}
-
-// A WaitStarter is a [Starter] that can also run waiting calls without a goroutine for each.
-type WaitStarter interface {
-	Starter
-	// StartWait is like Start, for [Backend.Wait]. If s.By is a [PlaceAsker], it is notified of the
-	// queue position.
-	StartWait(s *Started) bool
-	// EndWait ends a call as if its context were done. cause is [context.DeadlineExceeded] if the call
-	// timed out, and [context.Canceled] otherwise. The call is always completed. If it has already
-	// completed, EndWait does nothing.
-	EndWait(s *Started, cause error)
 }
 
 // PlaceAsker is an [Asker] that is also notified of the queue position.

@@ -1,20 +1,6 @@
 package wire
 
-import (
-	"context"
-	"errors"
-)
-
-// Forcer is a [Backend] that can count and release locks in bulk. On a node that is not the leader,
-// its methods return [sema.NotLeaderError]. Each call processes one page, which takes at most half
-// a second.
-type Forcer interface {
-	// CountHolds counts the selected locks.
-	CountHolds(ctx context.Context, req HoldsRequest) (HoldsPage, error)
-	// EndHolds releases the selected locks, regardless of who holds them. Repeating the request
-	// releases no other locks.
-	EndHolds(ctx context.Context, req HoldsRequest) (HoldsPage, error)
-}
+import "errors"
 
 // HoldsRequest selects the locks on names that start with Prefix and sort after After.
 type HoldsRequest struct {

@@ -1,29 +1,12 @@
 package wire
 
 import (
-	"context"
 	"errors"
 	"strconv"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/transport/semav1"
 )
-
-// Membership is a [Backend] that supports membership changes. Its methods return
-// [sema.NotLeaderError] on a node that is not the leader, and [sema.ErrMembership] for a change
-// that would be unsafe.
-type Membership interface {
-	// Join adds a node to the cluster. It returns the index of the log entry that added it, or of a
-	// later entry.
-	Join(ctx context.Context, req JoinRequest) (index uint64, err error)
-	// Member returns a node's member name, or [sema.ErrNotFound] if it is not a member.
-	Member(ctx context.Context, id string) (name string, err error)
-	// Remove permanently removes a node from the cluster.
-	Remove(ctx context.Context, req RemoveRequest) error
-	// TransferLeadership transfers leadership to the node with the given ID, or to any other node if id
-	// is empty, and returns the new leader's ID.
-	TransferLeadership(ctx context.Context, id string) (leader string, err error)
-}
 
 // JoinRequest adds a node to the cluster, or updates a member's address.
 type JoinRequest struct {

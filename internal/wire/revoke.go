@@ -1,22 +1,12 @@
 package wire
 
 import (
-	"context"
 	"errors"
 	"time"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/transport/semav1"
 )
-
-// Revoker is a [Backend] that can revoke locks. On a node that is not the leader, Revoke returns
-// [sema.NotLeaderError].
-type Revoker interface {
-	// Revoke sets a lock's [sema.Cutoff] and returns the lock. It never shortens a lease, and is safe to
-	// repeat. It returns [sema.ErrNotFound] if the semaphore is free, and [sema.ErrNotHeld] if the lock has
-	// ended.
-	Revoke(ctx context.Context, req RevokeRequest) (sema.Info, error)
-}
 
 // RevokeRequest asks the holder of the lock with the given token to stop, and ends its renewals.
 type RevokeRequest struct {

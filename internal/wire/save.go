@@ -7,17 +7,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/semanode/sema"
 	"github.com/semanode/sema/transport/semav1"
 )
-
-// Saver is a [Backend] that can write backups.
-type Saver interface {
-	// Save writes a backup file to the given writer, and returns the error of any failed write. On a
-	// node that is not the leader, it writes nothing and returns [sema.NotLeaderError], unless
-	// req.Stale is set.
-	Save(ctx context.Context, req sema.SaveRequest, to io.Writer) error
-}
 
 // ReceiveSave calls Save and copies the backup to the given writer. It returns the error of the
 // call or of a failed write.

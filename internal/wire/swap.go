@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"context"
 	"slices"
 	"time"
 
@@ -18,13 +17,6 @@ const NoTTL time.Duration = -1
 // token, which is hidden from callers without the read permission.
 func NeverExpires(info sema.Info) bool {
 	return info.Timeout == 0 && info.ExpiresAt.IsZero() && !info.CreatedAt.IsZero() && info.WaitingFor() == ""
-}
-
-// Swapper is a [Backend] with the conditional command that the Redis gateway uses.
-type Swapper interface {
-	// Swap atomically checks the state of some names and, if all are as expected, changes them. It first
-	// reclaims the expired locks on these names. A failed check is not an error.
-	Swap(ctx context.Context, req SwapRequest) (SwapResult, error)
 }
 
 // SwapRequest is a compare-and-swap on up to MaxSwapSteps different names. Each name is a lock of its own,

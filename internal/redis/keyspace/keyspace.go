@@ -1,7 +1,7 @@
 // Package keyspace runs Redis commands on Sema locks. A key is a lock name, and its value is the owner.
 //
 // A command or script runs in the gateway against a guess of its keys: their last known state, or else
-// "free". One [wire.Swapper.Swap] then checks every key that the run used and commits its net effect. If the
+// "free". One [Swapper.Swap] then checks every key that the run used and commits its net effect. If the
 // check fails, the response holds the true state and the run is repeated. A reply is therefore always
 // computed from a state that the cluster confirmed during the call.
 //
@@ -11,6 +11,7 @@
 package keyspace
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"slices"
@@ -25,9 +26,14 @@ import (
 // warningInterval is the minimum time between two warnings of one kind.
 const warningInterval = time.Minute
 
+// Swapper is the part of [wire.LockAPI] that a [Keyspace] needs.
+type Swapper interface {
+	Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResult, error)
+}
+
 // Keyspace holds what the sessions of a gateway share. It is safe for concurrent use.
 type Keyspace struct {
-	swapper       wire.Swapper
+	swapper       Swapper
 	attempts      session.Allocator
 	allowPlainSet bool
 	guesses       guesses
@@ -41,7 +47,7 @@ type Keyspace struct {
 
 // New returns a Keyspace. Unless allowPlainSet is true, it rejects a SET or MSET that creates a key without a
 // condition or an earlier read, which is how a cache would be used.
-func New(swapper wire.Swapper, allowPlainSet bool, log *slog.Logger) *Keyspace {
+func New(swapper Swapper, allowPlainSet bool, log *slog.Logger) *Keyspace {
 	return &Keyspace{swapper: swapper, attempts: session.NewAllocator(), allowPlainSet: allowPlainSet, log: log,
 		keyWarnings: ratelimit.New(warningInterval, 1), identityWarnings: ratelimit.New(warningInterval, 1),
 		dropWarnings: ratelimit.New(warningInterval, 1)}

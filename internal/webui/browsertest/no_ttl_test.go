@@ -11,7 +11,7 @@ import (
 func TestLockWithoutTTL(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1, "")
-	gateway := c.client(0).Backend().(wire.Swapper)
+	gateway := c.client(0).Backend()
 	swap := func(step wire.SwapStep) (token uint64) {
 		got, err := gateway.Swap(t.Context(), wire.SwapRequest{Steps: []wire.SwapStep{step}})
 		if err != nil || !got.Applied {

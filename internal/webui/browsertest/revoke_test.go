@@ -43,7 +43,7 @@ func TestRevokeEndsWithTTL(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1, "")
 	swap := func(step wire.SwapStep) (token uint64) {
-		got, err := c.client(0).Backend().(wire.Swapper).Swap(t.Context(), wire.SwapRequest{Steps: []wire.SwapStep{step}})
+		got, err := c.client(0).Backend().Swap(t.Context(), wire.SwapRequest{Steps: []wire.SwapStep{step}})
 		if err != nil || !got.Applied {
 			t.Fatalf("got %+v, %v", got, err)
 		}

@@ -16,11 +16,6 @@ type Native struct {
 	client *client.Client
 }
 
-// strictReleaser reports an unknown outcome where an ordinary release assumes that its lost first try succeeded.
-type strictReleaser interface {
-	ReleaseStrict(context.Context, wire.ReleaseRequest) (released bool, err error)
-}
-
 // NewNative returns a client that records its calls in h.
 func NewNative(h *History, name string, seed uint64, cl *client.Client) *Native {
 	return &Native{newWorker(h, name, seed), cl}
@@ -70,7 +65,7 @@ func (n *Native) call(o op, token uint64) op {
 				o.reply = replyNil
 			}
 		case nativeRelease:
-			released, err := n.client.Backend().(strictReleaser).ReleaseStrict(ctx, wire.ReleaseRequest{Name: name, Token: token})
+			released, err := n.client.Backend().ReleaseStrict(ctx, wire.ReleaseRequest{Name: name, Token: token})
 			if err == nil && released {
 				o.reply = "1"
 			} else if err == nil || errors.Is(err, sema.ErrNotHeld) {
@@ -84,7 +79,7 @@ func (n *Native) call(o op, token uint64) op {
 			}[n.chance.IntN(3)]
 			step.Name = name
 			step.Token = token
-			result, err := n.client.Backend().(wire.Swapper).Swap(ctx, wire.SwapRequest{Steps: []wire.SwapStep{step}})
+			result, err := n.client.Backend().Swap(ctx, wire.SwapRequest{Steps: []wire.SwapStep{step}})
 			if err == nil && result.Applied {
 				o.reply = replyOK
 			} else if err == nil {

@@ -16,7 +16,6 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cmd/semanode/internal/version"
 	"github.com/semanode/sema/internal/redis"
-	"github.com/semanode/sema/internal/wire"
 )
 
 const (
@@ -48,7 +47,7 @@ type Gateway struct {
 
 // Open starts a gateway. It does not wait for the cluster. On error, nothing is left running.
 func Open(ctx context.Context, cfg Config) (*Gateway, error) {
-	cfg.server.Swapper, _ = cfg.Client.Backend().(wire.Swapper) // redis.Open rejects nil
+	cfg.server.Backend = cfg.Client.Backend()
 	cfg.server.Version = version.Current().Version
 	cfg.server.Logger = slog.New(logHandler{cfg.Logger})
 	server, err := redis.Open(cfg.server)
