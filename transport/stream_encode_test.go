@@ -15,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -343,9 +344,8 @@ func TestExchangeReadsAnyValidEncoding(t *testing.T) {
 		}
 	}
 	for what, message := range map[string][]byte{
-		"text that is not UTF-8": wire.AppendCall(nil, 1, &wire.Call{Method: wire.MethodGet, Name: "\xff"}, 0),
-		"half a call":            wire.AppendCall(nil, 1, &wire.Call{Method: wire.MethodGet, Name: "abc"}, 0)[:6],
-		"field 0":                {0x02, 0x00},
+		"half a call": wire.AppendCall(nil, 1, &wire.Call{Method: wire.MethodGet, Name: "abc"}, 0)[:6],
+		"field 0":     {0x02, 0x00},
 	} {
 		if got, err := decodeCalls(message); err == nil {
 			t.Errorf("%s: read %+v", what, got)
@@ -369,10 +369,12 @@ func TestExchangeErrorsAreNeverNil(t *testing.T) {
 	}
 }
 
-// Encoding allocates nothing, because buffers are reused. Decoding allocates a call's strings, so that
-// it shares no memory with the message, and two more objects per message. The generated code needs
-// about ten per call.
+// Encoding allocates nothing, because buffers and messages are reused. Decoding allocates the values that the generated
+// code cannot reuse, and two more objects per message.
 func TestExchangeAllocatesLittle(t *testing.T) {
+	if testutil.RaceEnabled {
+		t.Skip("the race detector makes sync.Pool drop messages")
+	}
 	const calls = 100
 	acquire := wire.Call{Method: wire.MethodAcquire, Name: "jobs/nightly", Owner: "worker 1", Timeout: time.Minute,
 		Attempt: sema.Attempt{Client: sema.ClientID(id16(1)), Seq: 300, LowestOpen: 299}}
@@ -398,8 +400,8 @@ func TestExchangeAllocatesLittle(t *testing.T) {
 	}{
 		{"writing calls", func() {}, writeCalls, 0},
 		{"writing answers", func() {}, writeAnswers, 0},
-		{"reading calls", writeCalls, func() { countCalls(message) }, 2*calls + 2},     // name and owner
-		{"reading answers", writeAnswers, func() { countAnswers(message) }, calls + 2}, // owner
+		{"reading calls", writeCalls, func() { countCalls(message) }, 4*calls + 2},       // name, owner, TTL and client ID
+		{"reading answers", writeAnswers, func() { countAnswers(message) }, 4*calls + 2}, // owner and three times
 	} {
 		tc.prepare()
 		if n := testing.AllocsPerRun(20, tc.run); n > tc.most {

@@ -34,46 +34,18 @@ func callFromWire(m *semav1.Call) decodedCall {
 	return got
 }
 
-// requestFromWire converts the request of a call with the decoders of the unary methods.
+// requestFromWire converts the request of a call as the unary methods do.
 func requestFromWire(request any) (c wire.Call) {
 	switch r := request.(type) {
 	case nil, *semav1.Cancel:
-	case *semav1.AcquireRequest:
-		req, err := wire.AcquireFromWire(r)
-		c = req.Call(wire.MethodAcquire)
-		c.Err = err
-	case *semav1.WaitRequest:
-		req, err := wire.AcquireFromWire(r)
-		c = req.Call(wire.MethodWait)
-		c.Positions = r.GetPositions()
-		c.Under = wire.UnderFromWire(r.GetUnder())
-		c.Err = err
-	case *semav1.TouchRequest:
-		c = wire.Call{Method: wire.MethodTouch, Name: r.GetName(), Token: r.GetToken()}
-	case *semav1.ReleaseRequest:
-		c = wire.Call{Method: wire.MethodRelease, Name: r.GetName(), Token: r.GetToken()}
-	case *semav1.GetRequest:
-		c = wire.Call{Method: wire.MethodGet, Name: r.GetName(), Stale: r.GetStale(), Line: int(r.GetLine()), Token: r.GetToken()}
-	case *semav1.SwapRequest:
-		req, err := wire.SwapFromWire(r)
-		c = req.Call()
-		c.Err = err
 	case *semav1.ChargedCall:
 		if account := wire.DecodeAccount(string(r.GetAccount())); account != nil {
 			c = requestFromWire(oneofValue(r))
 			c.Account = account
 		}
-	default:
-		panic(fmt.Sprintf("add a case for %T to requestFromWire", r))
-	}
-	if r, ok := request.(interface{ GetAttempt() *semav1.Attempt }); ok {
-		a := r.GetAttempt()
-		_, err := wire.AttemptFromWire(a)
-		c.Attempt = sema.Attempt{Seq: a.GetSeq(), LowestOpen: a.GetLowestOpen()}
-		c.Retry = a.GetRetry()
-		c.Err = cmp.Or(err, c.Err)
-		if err == nil {
-			copy(c.Attempt.Client[:], a.GetClient())
+	case proto.Message:
+		if c = wire.CallFromWire(r); c.Method == 0 {
+			panic(fmt.Sprintf("add a case for %T to wire.CallFromWire", r))
 		}
 	}
 	return c
@@ -92,7 +64,9 @@ func answerFromWire(m *semav1.Answer) (got decodedAnswer, failed bool) {
 	case *semav1.WaitResponse:
 		got.Method = wire.MethodWait
 		got.Info = wire.InfoFromWire(r.GetInfo())
-		got.Waits = r.GetInfo() == nil
+		if got.Waits = r.GetInfo() == nil; !got.Waits {
+			break
+		}
 		got.Place = sema.Place{Position: int(r.GetPosition()), Holder: wire.InfoFromWire(r.GetHolder())}
 		if r.GetDeadlock() != nil {
 			deadlock := wire.DeadlockFromWire(r.GetDeadlock())
@@ -134,7 +108,7 @@ func oneofValue(m proto.Message) any {
 
 // everyVariant returns messages of the same type as m in which all fields are set, at any depth: one message for each
 // case of each oneof. As fuzz seeds, they make a plain test run fail if a new field or case is missing from the
-// hand-written decoder or from the functions above.
+// decoder of the envelopes or from the functions above.
 func everyVariant(m protoreflect.Message) []protoreflect.Message {
 	fields := m.Descriptor().Fields()
 	set := func(m protoreflect.Message, field protoreflect.FieldDescriptor, v protoreflect.Value) protoreflect.Message {
@@ -234,7 +208,7 @@ func exchangeSeeds(f *fuzz.F, message proto.Message) {
 	f.Add(wire.AppendCall(nil, 1, &wire.Call{Method: wire.MethodTouch, Name: strings.Repeat("x", 300)}, 0))
 }
 
-// The hand-written decoder accepts every message that the generated code accepts, with the same result.
+// Decoding one call at a time into reused messages has the same result as decoding the whole message into new ones.
 func FuzzExchangeRequests(tf *testing.F) {
 	f := fuzz.New(tf, 20_000)
 	exchangeSeeds(f, new(semav1.ExchangeRequest))
@@ -247,7 +221,7 @@ func FuzzExchangeRequests(tf *testing.F) {
 		if err != nil || len(got) != len(m.GetCalls()) {
 			t.Fatalf("read %d calls, %v, want %d", len(got), err, len(m.GetCalls()))
 		}
-		if !bytes.Equal(marshal(t, &m), data) {
+		if !bytes.Equal(marshal(t, &m), data) || len(data) > 64<<10 { // a larger request is rejected
 			return
 		}
 		for i, c := range m.GetCalls() {

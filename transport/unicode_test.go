@@ -1,6 +1,7 @@
 package transport_test
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -8,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
@@ -32,6 +34,25 @@ func TestNameThatIsNotUTF8IsRejected(t *testing.T) {
 		}
 		if got := node.Requests(); len(got) != 0 {
 			t.Errorf("invalid requests reached the node: %+v", got)
+		}
+	})
+}
+
+func TestExchangeRejectsOnlyTheCallThatIsNotUTF8(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		node := serve(t, "n1", nil)
+		k := openTestExchange(t, testContext(t), node.client)
+		bad := acquireCall(1, "")
+		bad.GetAcquire().ProtoReflect().SetUnknown(marshal(t, wrapperspb.Bytes([]byte("a\xff")))) // sent as the name
+		k.send(bad, acquireCall(2, "b"))
+		if err := k.errorOfNext(1); !errors.Is(err, sema.ErrInvalid) || !strings.Contains(err.Error(), "UTF-8") {
+			t.Errorf("got %v, want ErrInvalid about UTF-8", err)
+		}
+		if a := k.response(2); a.GetAcquire().GetInfo().GetStatus() != semav1.Status_ACQUIRED {
+			t.Errorf("the next call got %v, want a grant", a)
+		}
+		if got := node.Requests(); len(got) != 1 {
+			t.Errorf("the node received %+v, want only the valid request", got)
 		}
 	})
 }

@@ -1,5 +1,5 @@
 // Package protoenc appends protobuf fields to a byte slice. The hand-written encoders of the Raft
-// log, snapshots and the multiplexed stream use it.
+// log, snapshots and the envelopes of the multiplexed stream use it.
 //
 // The output is canonical: varints have their minimum length, and Uint, Bool and String omit zero
 // values, as proto3 does. The log's decoder rejects any other encoding.

@@ -9,13 +9,12 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/nesting"
-	"github.com/semanode/sema/internal/protoenc"
 	"github.com/semanode/sema/transport/semav1"
 )
 
 // AcquireRequest is a request to acquire a semaphore. The same type is used from the client to the
-// leader's proposer. A new field must be added here, to [Call], and to the encoding and decoding
-// functions in this file; no other code in this package depends on the fields.
+// leader's proposer. A new field must be added here, to [Call], and to the conversions in request.go and
+// in this file; no other code in this package depends on the fields.
 type AcquireRequest struct {
 	Name    string
 	Owner   string
@@ -72,20 +71,6 @@ func (c *Call) AcquireRequest() AcquireRequest {
 		Positions: c.Positions, Terms: c.Terms, Under: c.Under, Account: c.Account, Forwarder: c.Forwarder}
 }
 
-// acquireToWire and waitToWire convert a call to the request of its own gRPC method.
-func acquireToWire(c *Call) *semav1.AcquireRequest {
-	timeout, terms := termsToWire(c)
-	return &semav1.AcquireRequest{Name: c.Name, Owner: c.Owner, Timeout: timeout, Attempt: AttemptToWire(c.Attempt, c.Retry), Terms: terms}
-}
-
-func waitToWire(c *Call) *semav1.WaitRequest {
-	timeout, terms := termsToWire(c)
-	m := &semav1.WaitRequest{Name: c.Name, Owner: c.Owner, Timeout: timeout, Attempt: AttemptToWire(c.Attempt, c.Retry),
-		Positions: c.Positions, Terms: terms}
-	addUnder(m, c.Under)
-	return m
-}
-
 // AcquireMessage is a [semav1.AcquireRequest] or a [semav1.WaitRequest].
 type AcquireMessage interface {
 	GetName() string
@@ -110,51 +95,4 @@ func AcquireFromWire(m AcquireMessage) (AcquireRequest, error) {
 		err = cmp.Or(err, checkTerms(t, m.GetTimeout() != nil))
 	}
 	return req, err
-}
-
-// appendAcquire encodes the fields of an AcquireRequest or WaitRequest for the multiplexed stream.
-func appendAcquire(b []byte, c *Call) []byte {
-	b = protoenc.String(b, 1, c.Name)
-	b = protoenc.String(b, 2, c.Owner)
-	if c.Terms == nil {
-		b = appendDuration(b, 3, c.Timeout)
-	}
-	b = appendAttempt(b, 4, &c.Attempt, c.Retry)
-	b = protoenc.Bool(b, 5, c.Positions && c.Method == MethodWait)
-	b = appendTerms(b, 6, c.Terms, c.Timeout)
-	if c.Under != nil && c.Method == MethodWait {
-		b = appendUnder(b, c.Under)
-	}
-	return b
-}
-
-// readAcquire is the inverse of appendAcquire.
-func (m *CallMessage) readAcquire(f *fields) {
-	var terms decodedTerms
-	outside := false // the TTL is set outside of the terms
-	for f.next() {
-		switch {
-		case f.is(1, bytesType):
-			m.Name = f.text()
-		case f.is(2, bytesType):
-			m.Owner = f.text()
-		case f.is(3, bytesType):
-			m.Timeout = f.duration()
-			outside = true
-		case f.is(4, bytesType):
-			m.readAttempt(f)
-		case f.is(5, varintType) && m.Method == MethodWait:
-			m.Positions = f.bits != 0
-		case f.is(6, bytesType):
-			terms.read(f)
-		case f.is(7, bytesType) && m.Method == MethodWait:
-			m.Under = m.Under.Append(readEnclosingLock(f))
-		}
-	}
-	if terms.present {
-		t := terms.terms()
-		m.Terms = &t
-		m.Timeout = terms.ttl()
-		m.Err = cmp.Or(m.Err, terms.check(outside))
-	}
 }

@@ -84,28 +84,31 @@ type Asker interface {
 // Unary makes the call through its own gRPC method instead of an Exchange stream, either over the
 // network or in process. The error in the result is a gRPC status.
 func (c *Call) Unary(ctx context.Context, to semav1.SemaClient, onPosition func(sema.Place), opts ...grpc.CallOption) (a Answer) {
+	r := new(requests)
 	switch c.Method {
 	case MethodAcquire:
-		m, err := to.Acquire(ctx, acquireToWire(c), opts...)
+		m, err := to.Acquire(ctx, r.acquireToWire(c), opts...)
 		a.Info = InfoFromWire(m.GetInfo())
 		a.Err = err
 	case MethodWait:
-		m, err := ReceiveWait(to, ctx, waitToWire(c), func(m *semav1.WaitResponse) error {
+		req := r.waitToWire(c)
+		fitWait(req)
+		m, err := ReceiveWait(to, ctx, req, func(m *semav1.WaitResponse) error {
 			onPosition(placeFromWire(m))
 			return nil
 		}, opts...)
 		a.Info = InfoFromWire(m.GetInfo())
 		a.Err = err
 	case MethodTouch:
-		m, err := to.Touch(ctx, &semav1.TouchRequest{Name: c.Name, Token: c.Token, Attempt: AttemptToWire(c.Attempt, false)}, opts...)
+		m, err := to.Touch(ctx, r.touchToWire(c), opts...)
 		a.Info = InfoFromWire(m.GetInfo())
 		a.Err = err
 	case MethodRelease:
-		m, err := to.Release(ctx, &semav1.ReleaseRequest{Name: c.Name, Token: c.Token, Attempt: AttemptToWire(c.Attempt, false)}, opts...)
+		m, err := to.Release(ctx, r.releaseToWire(c), opts...)
 		a.Released = m.GetReleased()
 		a.Err = err
 	case MethodGet:
-		m, err := to.Get(ctx, &semav1.GetRequest{Name: c.Name, Stale: c.Stale, Line: uint32(c.Line), Token: c.Token}, opts...)
+		m, err := to.Get(ctx, r.getToWire(c), opts...)
 		a.Info = InfoFromWire(m.GetInfo())
 		a.Tickets = LineFromWire(m.GetLine())
 		a.Err = err

@@ -15,7 +15,7 @@ import (
 // connection's heap memory. The remainder of a larger frame bypasses the buffer.
 const ReadBufferBytes = 4 << 10
 
-// codec handles protobuf messages, and those that this package encodes and decodes by hand. Sema takes no codec from
+// codec handles protobuf messages, and those that are already encoded or are decoded later. Sema takes no codec from
 // gRPC's registry, because the program may have registered a "proto" that handles only its own messages.
 type codec struct {
 	subtype string // of the content type of the calls that select this codec

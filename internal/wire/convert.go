@@ -14,24 +14,49 @@ import (
 )
 
 // InfoToWire converts an Info to its protobuf message.
-func InfoToWire(info sema.Info) *semav1.Info {
-	m := &semav1.Info{
+func InfoToWire(info sema.Info) *semav1.Info { return new(infoMessage).set(&info) }
+
+// infoMessage is a sema.v1.Info with the memory for its usual embedded messages.
+type infoMessage struct {
+	info                            semav1.Info
+	timeout                         durationpb.Duration
+	expiresAt, createdAt, updatedAt timestamppb.Timestamp
+}
+
+// set overwrites the whole message with info, and returns it.
+func (m *infoMessage) set(info *sema.Info) *semav1.Info {
+	m.info = semav1.Info{
 		Status:    semav1.Status(info.Status),
 		Name:      info.Name,
 		Owner:     info.Owner,
-		Timeout:   durationpb.New(info.Timeout),
+		Timeout:   setDuration(&m.timeout, info.Timeout),
 		Token:     info.Token,
-		ExpiresAt: timeToWire(info.ExpiresAt),
-		CreatedAt: timeToWire(info.CreatedAt),
-		UpdatedAt: timeToWire(info.UpdatedAt),
+		ExpiresAt: setTime(&m.expiresAt, info.ExpiresAt),
+		CreatedAt: setTime(&m.createdAt, info.CreatedAt),
+		UpdatedAt: setTime(&m.updatedAt, info.UpdatedAt),
 		Waiting:   uint32(info.Waiting),
-		Sharing:   sharingToWire(&info),
+		Sharing:   sharingToWire(info),
 		Expired:   info.Expired,
 	}
 	if info.HasDetails() {
-		m.Cutoff = cutoffToWire(info.Cutoff())
-		m.WaitingFor = info.WaitingFor()
+		m.info.Cutoff = cutoffToWire(info.Cutoff())
+		m.info.WaitingFor = info.WaitingFor()
 	}
+	return &m.info
+}
+
+// setDuration is like [durationpb.New], but overwrites and returns m.
+func setDuration(m *durationpb.Duration, d time.Duration) *durationpb.Duration {
+	*m = durationpb.Duration{Seconds: int64(d / time.Second), Nanos: int32(d % time.Second)}
+	return m
+}
+
+// setTime overwrites and returns m. It returns nil for the zero time.
+func setTime(m *timestamppb.Timestamp, t time.Time) *timestamppb.Timestamp {
+	if t.IsZero() {
+		return nil
+	}
+	*m = timestamppb.Timestamp{Seconds: t.Unix(), Nanos: int32(t.Nanosecond())}
 	return m
 }
 
@@ -86,10 +111,23 @@ func timeFromWire(t *timestamppb.Timestamp) time.Time {
 
 // AttemptToWire converts an attempt to its protobuf message. It returns nil if there is no attempt.
 func AttemptToWire(a sema.Attempt, retry bool) *semav1.Attempt {
+	return new(attemptMessage).set(a, retry)
+}
+
+// attemptMessage is a sema.v1.Attempt with the memory for its client ID.
+type attemptMessage struct {
+	attempt semav1.Attempt
+	client  sema.ClientID
+}
+
+// set overwrites the whole message with a, and returns it. It returns nil if there is no attempt.
+func (m *attemptMessage) set(a sema.Attempt, retry bool) *semav1.Attempt {
 	if a.Client.IsZero() {
 		return nil
 	}
-	return &semav1.Attempt{Client: a.Client[:], Seq: a.Seq, LowestOpen: a.LowestOpen, Retry: retry}
+	m.client = a.Client
+	m.attempt = semav1.Attempt{Client: m.client[:], Seq: a.Seq, LowestOpen: a.LowestOpen, Retry: retry}
+	return &m.attempt
 }
 
 // AttemptFromWire is the inverse of AttemptToWire. It fails if the client ID has the wrong length.
@@ -136,7 +174,7 @@ func LineFromWire(ms []*semav1.Ticket) []sema.Ticket {
 	var out []sema.Ticket
 	for _, m := range ms {
 		out = append(out, sema.Ticket{Position: int(m.GetPosition()), Owner: m.GetOwner(),
-			Since: timeFromWire(m.GetSince()), Terms: termsFromWire(m.GetTerms()), Names: countFromWire(uint64(m.GetNames()))})
+			Since: timeFromWire(m.GetSince()), Terms: termsFromWire(m.GetTerms()), Names: countFromWire(m.GetNames())})
 	}
 	return out
 }
@@ -180,7 +218,7 @@ func GetResultToWire(got sema.GetResult) *semav1.GetResponse {
 func GetResultFromWire(m *semav1.GetResponse) sema.GetResult {
 	got := sema.GetResult{Info: InfoFromWire(m.GetInfo()), Line: LineFromWire(m.GetLine()),
 		Holders: InfosFromWire(m.GetHolders()), Truncated: m.GetTruncated(),
-		Reservations: reservationsFromWire(m.GetReservations()), Reserved: countFromWire(uint64(m.GetReserved()))}
+		Reservations: reservationsFromWire(m.GetReservations()), Reserved: countFromWire(m.GetReserved())}
 	if len(m.GetDeadlocks()) > 0 {
 		got.Deadlocks = DeadlocksFromWire(m.GetDeadlocks())
 	}

@@ -3,10 +3,7 @@ package wire
 import (
 	"errors"
 
-	"google.golang.org/protobuf/encoding/protowire"
-
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/protoenc"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -39,31 +36,4 @@ func cutoffToWire(c sema.Cutoff) *semav1.Cutoff {
 
 func cutoffFromWire(m *semav1.Cutoff) sema.Cutoff {
 	return sema.Cutoff{Reason: reasonFromWire(m.GetReason()), At: timeFromWire(m.GetAt()), In: m.GetRenewableFor().AsDuration()}
-}
-
-func appendCutoff(b []byte, num protowire.Number, c sema.Cutoff) []byte {
-	if c == (sema.Cutoff{}) {
-		return b
-	}
-	b, at := protoenc.Begin(b, num)
-	b = protoenc.Uint(b, 1, uint64(c.Reason))
-	b = appendTime(b, 2, c.At)
-	b = appendOptionalDuration(b, 3, c.In)
-	return protoenc.End(b, at)
-}
-
-func readCutoff(outer *fields) (c sema.Cutoff) {
-	f := outer.embedded()
-	for f.next() {
-		switch {
-		case f.is(1, varintType):
-			c.Reason = reasonFromWire(semav1.CutoffReason(f.bits))
-		case f.is(2, bytesType):
-			c.At = f.time()
-		case f.is(3, bytesType):
-			c.In = f.duration()
-		}
-	}
-	outer.leave(&f)
-	return c
 }

@@ -3,86 +3,20 @@ package wire
 import (
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/protoenc"
+	"github.com/semanode/sema/transport/semav1"
 )
 
-// The messages of the multiplexed stream are encoded and decoded by hand, because they carry every
-// frequent call and the generated code would allocate about twenty objects for each. The bytes are the
-// same as those of the generated sema.v1.ExchangeRequest and sema.v1.ExchangeResponse, which
-// TestCallEncodingMatchesProtobuf and TestResponseEncodingMatchesProtobuf in package transport check.
-
-const (
-	bytesType  = protowire.BytesType
-	varintType = protowire.VarintType
-)
-
-// appendSecondsNanos encodes a Duration or a Timestamp, which have the same fields.
-func appendSecondsNanos(b []byte, num protowire.Number, seconds, nanos int64) []byte {
-	b, at := protoenc.Begin(b, num)
-	b = protoenc.Uint(b, 1, uint64(seconds))
-	b = protoenc.Uint(b, 2, uint64(nanos))
-	return protoenc.End(b, at)
-}
-
-func appendDuration(b []byte, num protowire.Number, d time.Duration) []byte {
-	return appendSecondsNanos(b, num, int64(d/time.Second), int64(d%time.Second))
-}
-
-func appendOptionalDuration(b []byte, num protowire.Number, d time.Duration) []byte {
-	if d == 0 {
-		return b
-	}
-	return appendDuration(b, num, d)
-}
-
-func appendTime(b []byte, num protowire.Number, t time.Time) []byte {
-	if t.IsZero() {
-		return b
-	}
-	return appendSecondsNanos(b, num, t.Unix(), int64(t.Nanosecond()))
-}
-
-func appendAttempt(b []byte, num protowire.Number, a *sema.Attempt, retry bool) []byte {
-	if a.Client.IsZero() {
-		return b
-	}
-	b, at := protoenc.Begin(b, num)
-	b = protoenc.Bytes(b, 1, a.Client[:])
-	b = protoenc.Uint(b, 2, a.Seq)
-	b = protoenc.Uint(b, 3, a.LowestOpen)
-	b = protoenc.Bool(b, 4, retry)
-	return protoenc.End(b, at)
-}
-
-// appendInfo omits the name if it equals the requested one, which the client already has.
-func appendInfo(b []byte, num protowire.Number, info *sema.Info, requested string) []byte {
-	b, at := protoenc.Begin(b, num)
-	b = protoenc.Uint(b, 1, uint64(info.Status))
-	if info.Name != requested {
-		b = protoenc.String(b, 2, info.Name)
-	}
-	b = protoenc.String(b, 3, info.Owner)
-	b = appendDuration(b, 4, info.Timeout)
-	b = protoenc.Uint(b, 5, info.Token)
-	b = appendTime(b, 6, info.ExpiresAt)
-	b = appendTime(b, 7, info.CreatedAt)
-	b = appendTime(b, 8, info.UpdatedAt)
-	b = protoenc.Uint(b, 9, uint64(info.Waiting))
-	if info.HasTerms() {
-		b = appendSharing(b, 10, info)
-	}
-	b = protoenc.Bool(b, 11, info.Expired)
-	if info.HasDetails() {
-		b = appendCutoff(b, 12, info.Cutoff())
-		b = protoenc.String(b, 13, info.WaitingFor())
-	}
-	return protoenc.End(b, at)
-}
+// The requests and responses of the multiplexed stream use the generated code, like unary calls. This file and
+// decode.go handle only their envelopes, sema.v1.Call and sema.v1.Answer, so that calls are encoded and decoded one at
+// a time, and a bad one fails alone. TestCallEncodingMatchesProtobuf and TestResponseEncodingMatchesProtobuf in
+// package transport compare the envelopes with the generated code.
 
 // Field numbers of the multiplexed stream.
 const (
@@ -103,7 +37,19 @@ func (m Method) field() protowire.Number {
 	return methodField + protowire.Number(m)
 }
 
-// AppendCall appends a sema.v1.Call to an ExchangeRequest.
+// methodOfField is the inverse of [Method.field]. It returns 0 for any other field.
+func methodOfField(num protowire.Number) Method {
+	switch {
+	case num == swapField:
+		return MethodSwap
+	case MethodAcquire.field() <= num && num <= MethodGet.field():
+		return Method(num - methodField)
+	}
+	return 0
+}
+
+// AppendCall appends a sema.v1.Call to an ExchangeRequest. The call should have passed [CheckEncodable]. If it cannot
+// be encoded, its request is empty, so that the node rejects it.
 func AppendCall(b []byte, id uint64, c *Call, timeout time.Duration) []byte {
 	b, outer := protoenc.Begin(b, 1)
 	b = protoenc.Uint(b, 1, id)
@@ -121,23 +67,23 @@ func AppendCall(b []byte, id uint64, c *Call, timeout time.Duration) []byte {
 
 // appendRequest encodes the request of a sema.v1.Call or ChargedCall, which use the same fields.
 func appendRequest(b []byte, c *Call) []byte {
-	b, at := protoenc.Begin(b, c.Method.field())
-	switch c.Method {
-	case MethodAcquire, MethodWait:
-		b = appendAcquire(b, c)
-	case MethodTouch, MethodRelease:
-		b = protoenc.String(b, 1, c.Name)
-		b = protoenc.Uint(b, 2, c.Token)
-		b = appendAttempt(b, 3, &c.Attempt, false)
-	case MethodGet:
-		b = protoenc.String(b, 1, c.Name)
-		b = protoenc.Bool(b, 2, c.Stale)
-		b = protoenc.Uint(b, 3, uint64(c.Line))
-		b = protoenc.Uint(b, 4, c.Token)
-	case MethodSwap:
-		b = appendSwap(b, c)
+	r := requestPool.Get().(*requests)
+	defer requestPool.Put(r)
+	encoded, err := appendMessage(b, c.Method.field(), r.toWire(c))
+	if err != nil {
+		return protoenc.Bytes(b, c.Method.field(), nil)
 	}
-	return protoenc.End(b, at)
+	return encoded
+}
+
+// appendMessage encodes m as a field. It fails only if m has a string that is not UTF-8.
+func appendMessage(b []byte, num protowire.Number, m proto.Message) ([]byte, error) {
+	b, at := protoenc.Begin(b, num)
+	b, err := proto.MarshalOptions{AllowPartial: true}.MarshalAppend(b, m) // proto3 has no required fields to check
+	if err != nil {
+		return nil, err
+	}
+	return protoenc.End(b, at), nil
 }
 
 // AppendProbe appends a call with the ID 0 and without a request to an ExchangeRequest. A node rejects it at once.
@@ -154,58 +100,45 @@ func AppendCancel(b []byte, id uint64) []byte {
 	return protoenc.End(protoenc.End(b, at), outer)
 }
 
-// AppendAnswer appends the response of a call to an ExchangeResponse.
+// AppendAnswer appends the response of a call to an ExchangeResponse. If the response cannot be encoded, the call fails
+// with the code Internal, as a unary call does.
 func AppendAnswer(b []byte, id uint64, c *Call) []byte {
 	b, outer := protoenc.Begin(b, 1)
 	b = protoenc.Uint(b, 1, id)
 	b = protoenc.String(b, 2, c.Leader)
 	if c.Err != nil {
-		st, _ := status.FromError(ErrorToStatus(c.Err))
-		data, err := proto.Marshal(st.Proto())
-		if err != nil { // a status from another source may have text that is not UTF-8
-			data = nil // decodes as code OK, which readError converts to an error
-		}
-		b = protoenc.Bytes(b, errorField, data)
-		return protoenc.End(b, outer)
+		return protoenc.End(appendError(b, c.Err), outer)
 	}
-	b, at := protoenc.Begin(b, c.Method.field())
-	switch c.Method {
-	case MethodAcquire, MethodTouch:
-		b = appendInfo(b, 1, &c.Info, c.Name)
-	case MethodWait:
-		b = appendInfo(b, 2, &c.Info, c.Name)
-	case MethodRelease:
-		b = protoenc.Bool(b, 1, c.Released)
-	case MethodGet:
-		b = appendInfo(b, 1, &c.Info, c.Name)
-		for _, t := range c.Tickets {
-			b = appendTicket(b, 2, t)
-		}
-	case MethodSwap:
-		b = appendSwapResult(b, c.Swapped)
+	r := responsePool.Get().(*responses)
+	defer responsePool.Put(r)
+	encoded, err := appendMessage(b, c.Method.field(), r.toWire(c))
+	if err != nil {
+		encoded = appendError(b, status.Errorf(codes.Internal, "cannot encode the response: %v", err))
 	}
-	return protoenc.End(protoenc.End(b, at), outer)
+	return protoenc.End(encoded, outer)
 }
 
-// AppendPlace appends the queue position of a Wait to an ExchangeResponse.
+// appendError encodes the error of a sema.v1.Answer.
+func appendError(b []byte, failure error) []byte {
+	data, err := proto.Marshal(status.Convert(ErrorToStatus(failure)).Proto())
+	if err != nil { // a status from another source may have text that is not UTF-8
+		data = nil // decodes as code OK, which readError converts to an error
+	}
+	return protoenc.Bytes(b, errorField, data)
+}
+
+// AppendPlace appends the queue position of a Wait to an ExchangeResponse. If p cannot be encoded, it appends only the
+// position, because an error would end the call at the client while the node still waits.
 func AppendPlace(b []byte, id uint64, p *sema.Place, requested string) []byte {
 	b, outer := protoenc.Begin(b, 1)
 	b = protoenc.Uint(b, 1, id)
-	b, at := protoenc.Begin(b, methodField+protowire.Number(MethodWait))
-	b = protoenc.Uint(b, 1, uint64(p.Position))
-	b = appendInfo(b, 3, &p.Holder, requested)
-	b = appendDeadlock(b, p.Deadlock)
-	return protoenc.End(protoenc.End(b, at), outer)
-}
-
-func appendTicket(b []byte, num protowire.Number, t sema.Ticket) []byte {
-	b, at := protoenc.Begin(b, num)
-	b = protoenc.Uint(b, 1, uint64(t.Position))
-	b = protoenc.String(b, 2, t.Owner)
-	b = appendTime(b, 3, t.Since)
-	b = appendTerms(b, 4, t.Terms.Pointer(), 0)
-	b = protoenc.Uint(b, 5, uint64(uint32(t.Names)))
-	return protoenc.End(b, at)
+	m := PlaceToWire(*p)
+	omitName(m.Holder, requested)
+	encoded, err := appendMessage(b, MethodWait.field(), m)
+	if err != nil {
+		encoded, _ = appendMessage(b, MethodWait.field(), &semav1.WaitResponse{Position: m.Position}) // has no string
+	}
+	return protoenc.End(encoded, outer)
 }
 
 // AppendDraining notifies the client, in an ExchangeResponse, that the node is shutting down.

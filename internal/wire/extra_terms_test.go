@@ -30,7 +30,7 @@ func TestRequestWithoutItsExtraTermsIsInvalid(t *testing.T) {
 		"maximum hold time": {Permits: 2, AtMost: time.Hour},
 	} {
 		c := Call{Method: MethodAcquire, Name: "a", Owner: "me", Timeout: time.Minute, Terms: &terms}
-		m := acquireToWire(&c)
+		m := new(requests).acquireToWire(&c)
 		if req, err := AcquireFromWire(m); err != nil || req.Timeout != time.Minute || *req.Terms != terms {
 			t.Errorf("%s: a current node decodes %+v, %v", feature, req, err)
 		}
@@ -42,7 +42,7 @@ func TestRequestWithoutItsExtraTermsIsInvalid(t *testing.T) {
 	}
 }
 
-func TestBothDecodersRejectInvalidExtraTerms(t *testing.T) {
+func TestInvalidExtraTermsAreRejected(t *testing.T) {
 	minute := durationpb.New(time.Minute)
 	many := make([]*semav1.Part, 1000)
 	for i := range many {
@@ -60,10 +60,10 @@ func TestBothDecodersRejectInvalidExtraTerms(t *testing.T) {
 			}
 		}
 		req, err := AcquireFromWire(m)
-		check("generated", req.Terms, err)
+		check("unary", req.Terms, err)
 		data, err := proto.Marshal(&semav1.ExchangeRequest{Calls: []*semav1.Call{{Request: &semav1.Call_Acquire{Acquire: m}}}})
 		if err == nil {
-			err = ReadCalls(data, func(c *CallMessage) { check("hand-written", c.Terms, c.Err) })
+			err = ReadCalls(data, func(c *CallMessage) { check("stream", c.Terms, c.Err) })
 		}
 		if err != nil {
 			t.Errorf("%s: the whole message failed: %v", want, err)

@@ -32,7 +32,7 @@ func filterToWire(r HistoryRequest) *semav1.HistoryFilter {
 func filterFromWire(m *semav1.HistoryFilter, limit uint32, stale bool, minIndex uint64) HistoryRequest {
 	return HistoryRequest{Within: m.GetWithin(), MinIndex: minIndex, HistoryQuery: sema.HistoryQuery{Prefix: m.GetPrefix(), Exact: m.GetExact(),
 		Since: timeFromWire(m.GetSince()), Until: timeFromWire(m.GetUntil()), Token: m.GetToken(), Owner: m.GetOwner(),
-		Limit: countFromWire(uint64(limit)), Stale: stale}}
+		Limit: countFromWire(limit), Stale: stale}}
 }
 
 // HistoryRequestToWire converts a request to its protobuf message.

@@ -6,9 +6,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/semanode/sema/internal/protoenc"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -81,111 +79,4 @@ func SwapResultFromWire(m *semav1.SwapResponse) *SwapResult {
 			Left: time.Duration(k.GetLeftNanos()), Native: k.GetNative()})
 	}
 	return r
-}
-
-// appendSwap encodes the fields of a sema.v1.SwapRequest.
-func appendSwap(b []byte, c *Call) []byte {
-	for _, s := range c.SwapRequest().Steps {
-		var at int
-		b, at = protoenc.Begin(b, 1)
-		b = protoenc.String(b, 1, s.Name)
-		b = protoenc.Uint(b, 2, s.Token)
-		b = protoenc.Uint(b, 3, uint64(s.Deadline))
-		b = protoenc.Uint(b, 4, uint64(s.Action))
-		b = protoenc.String(b, 5, s.Owner)
-		b = protoenc.Uint(b, 6, protowire.EncodeZigZag(int64(s.TTL)))
-		b = protoenc.End(b, at)
-	}
-	return appendAttempt(b, 2, &c.Attempt, c.Retry)
-}
-
-// readSwap decodes a sema.v1.SwapRequest, like SwapFromWire.
-func (m *CallMessage) readSwap(f *fields) {
-	var steps []SwapStep
-	for f.next() {
-		switch {
-		case f.is(1, bytesType) && len(steps) <= MaxSwapSteps:
-			steps = append(steps, readSwapStep(f))
-		case f.is(2, bytesType):
-			m.readAttempt(f)
-		}
-	}
-	m.Steps = &steps
-}
-
-func readSwapStep(outer *fields) (s SwapStep) {
-	f := outer.embedded()
-	for f.next() {
-		switch {
-		case f.is(1, bytesType):
-			s.Name = f.text()
-		case f.is(2, varintType):
-			s.Token = f.bits
-		case f.is(3, varintType):
-			s.Deadline = int64(f.bits)
-		case f.is(4, varintType):
-			s.Action = actionFromWire(semav1.SwapAction(f.bits))
-		case f.is(5, bytesType):
-			s.Owner = f.text()
-		case f.is(6, varintType):
-			s.TTL = time.Duration(protowire.DecodeZigZag(f.bits))
-		}
-	}
-	outer.leave(&f)
-	return s
-}
-
-// appendSwapResult encodes the fields of a sema.v1.SwapResponse.
-func appendSwapResult(b []byte, r *SwapResult) []byte {
-	if r == nil {
-		return b
-	}
-	b = protoenc.Bool(b, 1, r.Applied)
-	for _, k := range r.Keys {
-		var at int
-		b, at = protoenc.Begin(b, 2)
-		b = protoenc.Uint(b, 1, k.Token)
-		b = protoenc.String(b, 2, k.Owner)
-		b = protoenc.Uint(b, 3, uint64(k.Deadline))
-		b = protoenc.Uint(b, 4, protowire.EncodeZigZag(int64(k.Left)))
-		b = protoenc.Bool(b, 5, k.Native)
-		b = protoenc.End(b, at)
-	}
-	return b
-}
-
-// readSwapResult decodes the sema.v1.SwapResponse in the current field.
-func readSwapResult(outer *fields) *SwapResult {
-	r := new(SwapResult)
-	f := outer.embedded()
-	for f.next() {
-		switch {
-		case f.is(1, varintType):
-			r.Applied = f.bits != 0
-		case f.is(2, bytesType):
-			r.Keys = append(r.Keys, readKeyState(&f))
-		}
-	}
-	outer.leave(&f)
-	return r
-}
-
-func readKeyState(outer *fields) (k KeyState) {
-	f := outer.embedded()
-	for f.next() {
-		switch {
-		case f.is(1, varintType):
-			k.Token = f.bits
-		case f.is(2, bytesType):
-			k.Owner = f.text()
-		case f.is(3, varintType):
-			k.Deadline = int64(f.bits)
-		case f.is(4, varintType):
-			k.Left = time.Duration(protowire.DecodeZigZag(f.bits))
-		case f.is(5, varintType):
-			k.Native = f.bits != 0
-		}
-	}
-	outer.leave(&f)
-	return k
 }

@@ -11,39 +11,28 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// unknownOptions holds the first unknown field in a request's sema.v1.Terms, in its ExtraTerms and in its Parts, or 0
-// where there is none. A field with an unexpected wire type is also unknown. Such a request is rejected, because the
-// lock would lack an option that the client relies on. Unknown fields anywhere else are ignored.
-type unknownOptions struct{ terms, extra, part protowire.Number }
-
-func findUnknownOptions(m *semav1.Terms) unknownOptions {
-	u := unknownOptions{terms: firstUnknown(m), extra: firstUnknown(m.GetExtra())}
-	also := m.GetExtra().GetAlso()
-	for _, p := range also[:min(len(also), maxAlso)] {
-		u.part = cmp.Or(u.part, firstUnknown(p))
+// checkUnknownOptions rejects a request with an unknown field in its sema.v1.Terms, ExtraTerms or Parts, because the
+// lock would lack an option that the client relies on. A field with an unexpected wire type is also unknown. Unknown
+// fields anywhere else are ignored.
+func checkUnknownOptions(m *semav1.Terms) error {
+	if err := cmp.Or(checkUnknownFields("terms", m), checkUnknownFields("terms.extra", m.GetExtra())); err != nil {
+		return err
 	}
-	return u
+	for _, p := range m.GetExtra().GetAlso() {
+		if err := checkUnknownFields("terms.extra.also", p); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// firstUnknown returns the number of the first unknown field of m, or 0.
-func firstUnknown(m proto.Message) protowire.Number {
-	num, _, _ := protowire.ConsumeTag(m.ProtoReflect().GetUnknown())
-	return num
-}
-
-// err returns the error that rejects the request, or nil if all fields are known.
-func (u unknownOptions) err() error {
-	var field string
-	switch {
-	case u.terms != 0:
-		field = "terms"
-	case u.extra != 0:
-		field = "terms.extra"
-	case u.part != 0:
-		field = "terms.extra.also"
-	default:
+// checkUnknownFields returns an error that names the first unknown field of m, if it has one.
+func checkUnknownFields(path string, m proto.Message) error {
+	unknown := m.ProtoReflect().GetUnknown()
+	if len(unknown) == 0 {
 		return nil
 	}
-	return &sema.InvalidError{Field: field, Value: fmt.Sprint("unknown field ", cmp.Or(u.terms, u.extra, u.part)),
+	num, _, _ := protowire.ConsumeTag(unknown)
+	return &sema.InvalidError{Field: path, Value: fmt.Sprint("unknown field ", num),
 		Limit: "only lock options that this node supports; remove the option, or upgrade the cluster"}
 }

@@ -50,8 +50,8 @@ func ValidateAttempt(a sema.Attempt) error {
 	return nil
 }
 
-// CheckEncodable returns an error for a call that would make its message invalid, and so fail all other
-// calls in that message.
+// CheckEncodable returns an error for a call that protobuf cannot encode, or that could make its message too large and
+// so fail all other calls in that message.
 func CheckEncodable(c *Call) error {
 	acquires := c.Method == MethodAcquire || c.Method == MethodWait
 	switch {
