@@ -7,5 +7,5 @@
 // The directory replicated holds a replicated application with gocron, and chaos holds workers for
 // "semanode chaos" in four languages. They are separate modules with their own tests, which
 // ".ci/run examples detection" runs. The directory web holds applications for Django, FastAPI and Express, which
-// ".ci/run web web-chaos" tests.
+// ".ci/run web web-chaos" tests. The directory tracing holds OpenTelemetry wrappers, which each client's tests run.
 package examples

@@ -1,14 +1,15 @@
-"""The wrapper of docs/reference/metrics.md, with the OpenTelemetry SDK."""
+"""The wrappers of examples/tracing, with the OpenTelemetry SDK."""
 
 from __future__ import annotations
 
 import asyncio
 import re
-import time
+import runpy
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager
 from pathlib import Path
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 from support import PATIENCE, eventually
@@ -25,16 +26,11 @@ from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from opentelemetry.trace import StatusCode
 
-PAGE = Path(__file__).parents[2] / "docs/reference/metrics.md"
-FOR_COROUTINES = {
-    "@contextmanager": "@asynccontextmanager",
-    "def traced": "async def traced",
-    "with block as": "async with block as",
-}
+ROOT = Path(__file__).parents[2]
 
 
 class Wrapper:
-    """Runs blocking work under the page's wrapper, or under the form for coroutines that the page describes."""
+    """Runs blocking work under the wrapper for threads, or under the one for coroutines."""
 
     def __init__(self, is_async):
         self.fake = FakeCluster()
@@ -45,14 +41,12 @@ class Wrapper:
         tracers.add_span_processor(SimpleSpanProcessor(self._spans))
         meters = MeterProvider([self._reader], shutdown_on_exit=False)
 
-        [source] = re.findall(r"^```python\n(.*?)^```", PAGE.read_text("utf-8"), re.M | re.S)
-        if is_async:
-            for old, new in FOR_COROUTINES.items():
-                source = source.replace(old, new)
-        names = {"trace": tracers, "metrics": meters, "semanode": semanode, "time": time}
-        names |= {"contextmanager": contextmanager, "asynccontextmanager": asynccontextmanager}
-        exec(source, names)
-        self.traced = names["traced"]
+        with (
+            mock.patch("opentelemetry.trace.get_tracer", tracers.get_tracer),
+            mock.patch("opentelemetry.metrics.get_meter", meters.get_meter),
+        ):
+            names = runpy.run_path(str(ROOT / "examples/tracing/traced.py"))
+        self.traced = names["traced_async" if is_async else "traced"]
 
     async def run(self, name, work, **options):
         lock = self.fake.client().lock(name, **options)
@@ -124,7 +118,7 @@ async def test_failed_work_is_no_error_of_the_lock(wrapper):
 async def test_wrapper_does_not_let_a_loss_cancel_the_commit_of_the_fastapi_helper():
     wrapper = Wrapper(is_async=True)
     client = wrapper.fake.client()
-    guide = (PAGE.parents[1] / "guides/web.md").read_text("utf-8")
+    guide = (ROOT / "docs/guides/web.md").read_text("utf-8")
     [helper] = re.findall(r"^@asynccontextmanager\nasync def locked.*?\n\n\n", guide, re.M | re.S)
     names = {"asynccontextmanager": asynccontextmanager, "AsyncIterator": AsyncIterator, "semanode": semanode}
     names |= {"client": client, "TTL": 3600}

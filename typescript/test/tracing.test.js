@@ -1,4 +1,4 @@
-// Runs the wrapper of docs/reference/metrics.md with the OpenTelemetry SDK and a real node.
+// Runs the wrapper of examples/tracing with the OpenTelemetry SDK and a real node.
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { once } from "node:events";
@@ -24,11 +24,13 @@ context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
 trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }));
 metrics.setGlobalMeterProvider(new MeterProvider({ readers: [reader] }));
 
+// The example's imports cannot be resolved from its own directory, so this function passes them as parameters.
 function loadWrapper(client) {
-  const page = readFileSync(new URL("../../docs/reference/metrics.md", import.meta.url), "utf8");
-  const [, source] = /^```js\n(.*?)^```/ms.exec(page);
-  const names = { trace, metrics, SpanStatusCode, SemaError, client };
-  return compileFunction(`${source}\nreturn traced;`, Object.keys(names))(...Object.values(names));
+  const file = readFileSync(new URL("../../examples/tracing/traced.js", import.meta.url), "utf8");
+  const source = file.replace(/^(import .*|export )/gm, "");
+  const names = { trace, metrics, SpanStatusCode, SemaError };
+  const traced = compileFunction(`${source}\nreturn traced;`, Object.keys(names))(...Object.values(names));
+  return traced.bind(null, client);
 }
 
 const spanOf = (name) => exporter.getFinishedSpans().find((span) => span.attributes["sema.lock"] === name);

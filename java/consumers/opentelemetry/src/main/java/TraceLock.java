@@ -1,5 +1,4 @@
 import io.github.semanode.*;
-import io.opentelemetry.api.*;
 import io.opentelemetry.api.common.*;
 import io.opentelemetry.api.metrics.*;
 import io.opentelemetry.api.trace.*;
@@ -18,7 +17,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.*;
 
-/** Checks that the manual's wrapper shows a wait, a busy lock, a loss and failed work. */
+/** Checks that the wrapper of examples/tracing shows a wait, a busy lock, a loss and failed work. */
 public final class TraceLock {
     private static final InMemorySpanExporter SPANS = InMemorySpanExporter.create();
     private static final InMemoryMetricReader METRICS = InMemoryMetricReader.create();
@@ -32,8 +31,6 @@ public final class TraceLock {
                         SdkMeterProvider.builder().registerMetricReader(METRICS).build())
                 .buildAndRegisterGlobal();
     }
-
-    // The script "check" inserts the example here.
 
     public static void main(String[] args) throws Exception {
         try (SemaTestNode node = SemaTestNode.start()) {
@@ -56,7 +53,7 @@ public final class TraceLock {
     private static void checkWait(Sema sema) throws Exception {
         NamedLock lock = sema.lock("wait");
         FutureTask<SpanContext> call =
-                new FutureTask<>(() -> traced(lock, hold -> Span.current().getSpanContext()));
+                new FutureTask<>(() -> Tracing.traced(lock, hold -> Span.current().getSpanContext()));
         Hold rival = lock.acquire();
         new Thread(call).start();
         while (sema.get("wait").waiting() == 0) {
@@ -70,7 +67,7 @@ public final class TraceLock {
     private static void checkFailedWork(Sema sema) {
         expectFailure(
                 IOException.class,
-                () -> traced(sema.lock("failure"), hold -> {
+                () -> Tracing.traced(sema.lock("failure"), hold -> {
                     throw new IOException("the work has failed");
                 }));
         expectSpan("failure", StatusCode.ERROR, "acquired", "exception");
@@ -79,7 +76,7 @@ public final class TraceLock {
     private static void checkBusyLock(Sema sema) throws Exception {
         NamedLock lock = sema.lock("busy").waitLimit(Duration.ZERO);
         Hold rival = lock.acquire();
-        expectFailure(LockHeldException.class, () -> traced(lock, hold -> true));
+        expectFailure(LockHeldException.class, () -> Tracing.traced(lock, hold -> true));
         rival.close();
         expectSpan("busy", StatusCode.ERROR, "exception");
     }
@@ -87,7 +84,7 @@ public final class TraceLock {
     private static void checkLoss(Sema sema) {
         expectFailure(
                 LockLostException.class,
-                () -> traced(sema.lock("loss").ttl(Duration.ofSeconds(9)), hold -> {
+                () -> Tracing.traced(sema.lock("loss").ttl(Duration.ofSeconds(9)), hold -> {
                     sema.releaseToken(hold.name(), hold.token());
                     Thread.sleep(Long.MAX_VALUE);
                     return true;
