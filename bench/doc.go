@@ -1,7 +1,7 @@
 //go:build unix
 
 // Bench runs the same load against Sema and other lock services on one machine, and writes
-// docs/concepts/benchmarks.md. "make bench" builds the TypeScript and Java clients and runs it. In the bench directory:
+// bench/reports/benchmarks.md. "make bench" builds the TypeScript and Java clients and runs it. In the bench directory:
 //
 //	go run .                 # the whole document, about 20 minutes
 //	go run . -cases latency  # only the slow sync and delayed network, about 3 minutes

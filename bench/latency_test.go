@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/bench/internal/report"
 )
 
-const publishedPage = "../docs/concepts/benchmarks.md"
+const publishedPage = "reports/benchmarks.md"
 
 // The measurement fails if an acquire bypasses the delay of the client's link, the nodes' links or the sync.
 func TestLatencyDelaysBothSystems(t *testing.T) {

@@ -71,7 +71,7 @@ func parse(args []string, usage io.Writer) (options, error) {
 	javaFlags := flags.String("java-flags", "", "with -cases: flags to add to the JVMs of the clients")
 	flags.IntVar(&o.javaLocks, "java-locks", 10_000, "number of locks that the Java client holds in java-capacity")
 	flags.IntVar(&o.javaWaiters, "java-waiters", 5000, "number of virtual threads that wait in java-capacity")
-	flags.StringVar(&o.out, "out", "../docs/concepts/benchmarks.md", "document to write, with its charts and JSON\n"+
+	flags.StringVar(&o.out, "out", "reports/benchmarks.md", "document to write, with its charts and JSON\n"+
 		"a run with -cases, -only, -baseline or -sema-flags only prints its results,\n"+
 		"except that -cases latency updates its own part of the document")
 	flags.StringVar(&o.dir, "dir", os.TempDir(), "data directory; must not be an in-memory file system")

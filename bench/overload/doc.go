@@ -1,7 +1,7 @@
 //go:build linux
 
 // Overload measures Sema and etcd with thousands of busy clients, which arrive in steps or in one jump, and Sema's
-// recovery from faults under that load. It writes docs/concepts/overload.md, which describes the method. Run it in the bench
+// recovery from faults under that load. It writes bench/reports/overload.md, which describes the method. Run it in the bench
 // directory:
 //
 //	go run ./overload          # everything, about 15 minutes
@@ -12,7 +12,7 @@
 //	go run ./overload -cases sweep -systems grpc -clients 6400 -profile profiles  # one point, 10 to 25 s
 //	go run ./overload -cases kill,majority -semanode BINARY -logs
 //	go run ./overload -cases jump,jump-kill -systems grpc -tls mutual -runs 5 -log-dir logs
-//	go run ./overload -runs 2 -grpc-tls-runs 5 -out ../docs/concepts/overload.md  # the page, with more jumps
+//	go run ./overload -runs 2 -grpc-tls-runs 5 -out reports/overload.md  # the page, with more jumps
 //
 // In a jump, -profile takes consecutive profiles of each process, numbered from 1. The first begins just before the
 // burst, and the roles in the file names are those at that time.

@@ -105,7 +105,7 @@ func parse(args []string, usage io.Writer) (options, error) {
 	flags.BoolVar(&o.logs, "logs", false, "print the last log lines of each server, and the counts of all warnings and errors of the nodes")
 	flags.StringVar(&o.logDir, "log-dir", "", "directory for the complete logs of the nodes")
 	flags.StringVar(&o.dir, "dir", os.TempDir(), "data directory; must not be an in-memory file system")
-	flags.StringVar(&o.out, "out", "../docs/concepts/overload.md", "page to write, with its JSON and charts; by default none if other flags change the measurement")
+	flags.StringVar(&o.out, "out", "reports/overload.md", "page to write, with its JSON and charts; by default none if other flags change the measurement")
 	flags.BoolVar(&o.render, "render", false, "regenerate the page from its JSON instead of measuring")
 	if err := flags.Parse(args); err != nil {
 		return o, err

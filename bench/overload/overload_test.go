@@ -207,7 +207,7 @@ func TestParseRejectsInvalidFlags(t *testing.T) {
 
 func TestPartialRunDoesNotReplacePage(t *testing.T) {
 	t.Chdir("..")
-	for args, want := range map[string]string{"": "../docs/concepts/overload.md", "-clients 64": "", "-clients 64 -out a.md": "a.md"} {
+	for args, want := range map[string]string{"": "reports/overload.md", "-clients 64": "", "-clients 64 -out a.md": "a.md"} {
 		if o, err := parse(strings.Fields(args), io.Discard); err != nil || o.out != want {
 			t.Errorf("%q: got %q, %v; want %q", args, o.out, err, want)
 		}

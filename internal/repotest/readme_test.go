@@ -65,14 +65,14 @@ func TestReadmeFiguresMatchBenchmarks(t *testing.T) {
 	if len(figures) == 0 {
 		t.Fatal("found no figures")
 	}
-	page := read(t, "docs/concepts/benchmarks.md")
+	page := read(t, "bench/reports/benchmarks.md")
 	for _, figure := range figures {
 		cell := `\| ` + regexp.QuoteMeta(figure)
 		if strings.Contains(figure, ".") {
 			cell += "0*"
 		}
 		if !regexp.MustCompile(cell + "[ ×]").MatchString(page) {
-			t.Errorf("README.md quotes %s, which docs/concepts/benchmarks.md does not have", figure)
+			t.Errorf("README.md quotes %s, which bench/reports/benchmarks.md does not have", figure)
 		}
 	}
 }

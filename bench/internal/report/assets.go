@@ -5,15 +5,9 @@ import (
 	"strings"
 )
 
-// AssetBase returns the prefix of the links from a page to its JSON and charts. Those of the manual's pages are
-// in docs/assets, and those of any other page are in its own directory.
+// AssetBase returns the prefix of the links from a page to its JSON and charts, which are in the page's directory.
 func AssetBase(page string) string {
-	name := strings.TrimSuffix(filepath.Base(page), filepath.Ext(page))
-	inManual := strings.HasSuffix(filepath.Dir(page), filepath.Join("docs", "concepts"))
-	if inManual {
-		return "../assets/" + name
-	}
-	return name
+	return strings.TrimSuffix(filepath.Base(page), filepath.Ext(page))
 }
 
 // AssetPath returns the path of the page's JSON or chart whose name ends with suffix.

@@ -86,7 +86,7 @@ func TestRedlockOutage(t *testing.T) {
 }
 
 // TestRedlockRate compares a gateway in front of three nodes with a Redis server that syncs every write, as in
-// docs/concepts/benchmarks.md. It alternates between them, so that a change of the machine's speed affects both.
+// bench/reports/benchmarks.md. It alternates between them, so that a change of the machine's speed affects both.
 func TestRedlockRate(t *testing.T) {
 	if *rounds == 0 {
 		t.Skip("pass -rounds")
