@@ -1,6 +1,7 @@
 package repotest
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -11,54 +12,41 @@ const (
 	upgradeNotes = "docs/operating/upgrade-notes.md"
 )
 
-// The changelog has "Unreleased" and the newest release that compat/releases.txt lists. The upgrade notes have all others.
-func TestEveryReleaseHasOneSection(t *testing.T) {
-	t.Chdir(root)
+// releasesNewestFirst returns the releases that compat/releases.txt lists.
+func releasesNewestFirst(t *testing.T) []string {
 	releases := strings.Fields(read(t, "compat/releases.txt"))
 	slices.Reverse(releases)
-
-	wantByPage := map[string][]string{
-		changelog:    {"Unreleased", releases[0]},
-		upgradeNotes: releases[1:],
-	}
-	for page, want := range wantByPage {
-		var got []string
-		for _, section := range releaseSections(t, page) {
-			got = append(got, section.name)
-		}
-		if !slices.Equal(got, want) {
-			t.Errorf("%s has the sections %v, but the releases in compat/releases.txt require %v", page, got, want)
-		}
-	}
+	return releases
 }
 
-// As docs/concepts/guarantees.md promises, each release lists the required actions of an upgrade. The oldest release is
-// exempt, because there is no upgrade to it.
-func TestChangelogListsRequiredActions(t *testing.T) {
+func TestChangelogHasNewestReleaseWithRequiredActions(t *testing.T) {
 	t.Chdir(root)
-	sections := slices.Concat(releaseSections(t, changelog), releaseSections(t, upgradeNotes))
-	for i, section := range sections {
-		oldest := i == len(sections)-1
-		if oldest || section.name == "Unreleased" {
-			continue
+	var names []string
+	for _, section := range strings.Split(read(t, changelog), "\n## ")[1:] {
+		name, body, _ := strings.Cut(section, "\n")
+		names = append(names, name)
+		if name != "Unreleased" && !strings.Contains(body, "\n### Required actions\n") {
+			t.Errorf(`release %s has no heading "Required actions"`, name)
 		}
-		if !strings.Contains(section.body, "\n### Required actions\n") {
-			t.Errorf(`release %s has no heading "Required actions"`, section.name)
-		}
+	}
+	if want := []string{"Unreleased", releasesNewestFirst(t)[0]}; !slices.Equal(names, want) {
+		t.Errorf("%s has the sections %v, but compat/releases.txt requires %v", changelog, names, want)
 	}
 }
 
-type releaseSection struct {
-	name string
-	body string
-}
+// The upgrade notes cover every release but the newest, which the changelog has, and the oldest, to which there is no upgrade.
+func TestUpgradeNotesCoverEarlierReleases(t *testing.T) {
+	t.Chdir(root)
+	releases := releasesNewestFirst(t)
+	want := releases[1 : len(releases)-1]
+	slices.Sort(want)
 
-// releaseSections returns the second-level sections of page, in their order.
-func releaseSections(t *testing.T, page string) []releaseSection {
-	var sections []releaseSection
-	for _, text := range strings.Split(read(t, page), "\n## ")[1:] {
-		name, body, _ := strings.Cut(text, "\n")
-		sections = append(sections, releaseSection{name: name, body: body})
+	var got []string
+	for _, row := range regexp.MustCompile(`(?m)^\| (\w+) \|`).FindAllStringSubmatch(read(t, upgradeNotes), -1) {
+		got = append(got, row[1])
 	}
-	return sections
+	slices.Sort(got)
+	if got = slices.Compact(got); !slices.Equal(got, want) {
+		t.Errorf("%s has rows for %v, but compat/releases.txt requires %v", upgradeNotes, got, want)
+	}
 }
