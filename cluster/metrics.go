@@ -4,13 +4,36 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/datadir"
+	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/cluster/internal/metrics"
 )
+
+// maxMetricsLocks bounds the number of series that [Config.MetricsLocks] creates.
+const maxMetricsLocks = 100
+
+func validateMetricsLocks(locks map[string]int) error {
+	if len(locks) > maxMetricsLocks {
+		return member.Invalid("metrics-locks", fmt.Sprintf("%d names", len(locks)), fmt.Sprintf("at most %d", maxMetricsLocks))
+	}
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(locks)) {
+		var invalid *sema.InvalidError
+		if errors.As(sema.ValidateName(name), &invalid) {
+			errs = append(errs, member.Invalid("metrics-locks", invalid.Value, "a name of "+invalid.Limit))
+		} else if locks[name] < 0 {
+			errs = append(errs, member.Invalid("metrics-locks", fmt.Sprintf("%s=%d", name, locks[name]), "0 or more holders"))
+		}
+	}
+	return errors.Join(errs...)
+}
 
 // registerMetrics registers the node's metrics with Config.Metrics, if that is set.
 func (n *Node) registerMetrics() error {
@@ -20,6 +43,7 @@ func (n *Node) registerMetrics() error {
 	c := &metrics.Collector{
 		Version: n.cfg.Version, Counters: n.counters, Raft: n.raft, Store: n.store, Machine: n.machine, Capacity: n.capacity,
 		History: &n.history.Stats, Loggers: []hclog.Logger{n.cfg.Logger, n.cfg.AuditLogger}, Sample: n.sampleMetrics,
+		ExpectedHolders: n.cfg.MetricsLocks,
 	}
 	if err := n.cfg.Metrics.Register(c); err != nil {
 		return fmt.Errorf("register metrics: %w; give each node in a process its own registry, "+

@@ -43,6 +43,7 @@ func exportedMetrics(t *testing.T) (leader, follower map[string]*dto.MetricFamil
 		s.harness = startDiskHarness(t, 2, func(c *cluster.Config) {
 			s.register(c)
 			c.Host.WrapDisk = nil // a wrapped disk has no metrics of its space
+			c.MetricsLocks = map[string]int{"leader": 1}
 			c.TLS = config
 			c.PeerTLS = func() *tls.Config { return config }
 		})
@@ -50,7 +51,7 @@ func exportedMetrics(t *testing.T) (leader, follower map[string]*dto.MetricFamil
 			leader = s.families(s.leader().ID())
 			follower = s.families(s.follower().ID())
 			return leader["sema_overdue_holds"] != nil && leader["sema_log_store_bytes"] != nil && follower["sema_log_store_bytes"] != nil &&
-				leader["sema_disk_free_bytes"] != nil && follower["sema_disk_free_bytes"] != nil
+				leader["sema_disk_free_bytes"] != nil && follower["sema_disk_free_bytes"] != nil && leader["sema_lock_holders"] != nil
 		})
 	})
 	if t.Failed() {
@@ -78,7 +79,7 @@ func TestDocumentedMetrics(t *testing.T) {
 		var names []string
 		for _, label := range slices.Sorted(maps.Keys(labels)) {
 			switch values := slices.Sorted(slices.Values(labels[label])); label {
-			case "method", "code", "version", "go", "from":
+			case "method", "code", "version", "go", "from", "name":
 				names = append(names, "`"+label+"`")
 			default:
 				names = append(names, "`"+label+"`: "+strings.Join(values, ", "))

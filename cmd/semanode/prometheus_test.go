@@ -32,13 +32,13 @@ const (
 	dashboardFile = "../../deploy/grafana/sema.json"
 )
 
-// findPrometheusProgram returns the path of prometheus, promtool or the node exporter, or skips the test.
+// findPrometheusProgram returns the path of prometheus or promtool, or skips the test.
 func findPrometheusProgram(t *testing.T, program string) string {
 	t.Helper()
 	testutil.Long(t)
 	path, err := exec.LookPath(program)
 	if err != nil {
-		testutil.Missing(t, "PROMETHEUS", "%s is not installed (apt-get install prometheus prometheus-node-exporter)", program)
+		testutil.Missing(t, "PROMETHEUS", "%s is not installed (apt-get install prometheus)", program)
 	}
 	return path
 }
@@ -72,7 +72,7 @@ func TestPrometheusRules(t *testing.T) {
 func TestDashboardAndAlertsOnRealCluster(t *testing.T) {
 	t.Parallel()
 	binary := findPrometheusProgram(t, "prometheus")
-	c := newNodes(t, 3)
+	c := newNodes(t, 3, "--metrics-locks", "turn=0,leader=1")
 	for range c.processes {
 		c.metrics = append(c.metrics, loopback.FreeAddr())
 	}
@@ -80,6 +80,8 @@ func TestDashboardAndAlertsOnRealCluster(t *testing.T) {
 	p := startPrometheus(t, binary, c.metrics)
 	cl := c.client()
 	leader := c.leader(cl)
+	_, err := cl.Acquire(testContext(t), "leader", "replica", time.Hour)
+	must(t, err)
 	startPrometheusLoad(t, cl)
 	p.checkDashboard(t)
 	p.checkNoAlerts(t)

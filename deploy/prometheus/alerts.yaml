@@ -122,6 +122,18 @@ groups:
         annotations:
           summary: "{{ $value }} locks have expired without being released, and the number is growing."
           runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaoverduegrowing
+      - alert: SemaHoldersMissing
+        expr: |
+          # An absent count is too low, so a failover neither restarts the three minutes nor resolves the alert.
+          max by (namespace, job, name) (sema_lock_holders_expected{job=~"sema(-.+)?"}) > 0
+            unless max by (namespace, job, name) (sema_lock_holders{job=~"sema(-.+)?"})
+              >= max by (namespace, job, name) (sema_lock_holders_expected{job=~"sema(-.+)?"})
+        for: 3m # locks change hands
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }} reports fewer holders of {{ $labels.name }} than the expected {{ $value }}. Work may have stopped."
+          runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaholdersmissing
       - alert: SemaDeadlock
         expr: max by (namespace, job) (sema_deadlocks{job=~"sema(-.+)?"}) > 0
         for: 1m

@@ -429,6 +429,52 @@ tests:
               summary: "41 locks have expired without being released, and the number is growing."
               runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaoverduegrowing
 
+  - name: SemaHoldersMissing fires after three minutes, and failovers neither delay nor resolve it
+    interval: 15s
+    input_series:
+      - {series: 'sema_lock_holders_expected{job="sema", instance="a", name="shards/"}', values: 64x40}
+      - {series: 'sema_lock_holders_expected{job="sema", instance="b", name="shards/"}', values: 64x40}
+      # One holder is missing from 1m to 8m. There is no leader at 2m and at 5m.
+      - {series: 'sema_lock_holders{job="sema", instance="a", name="shards/"}', values: 64x3 63x3 stale _x13 63x9 64x8}
+      - {series: 'sema_lock_holders{job="sema", instance="b", name="shards/"}', values: _x10 63x9 stale}
+      # Another cluster uses the same name.
+      - {series: 'sema_lock_holders_expected{job="sema-b", instance="c", name="shards/"}', values: 64x40}
+      - {series: 'sema_lock_holders{job="sema-b", instance="c", name="shards/"}', values: 65x40}
+    alert_rule_test:
+      - {alertname: SemaHoldersMissing, eval_time: 235s, exp_alerts: []}
+      - {alertname: SemaHoldersMissing, eval_time: 8m, exp_alerts: []}
+      - alertname: SemaHoldersMissing
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {job: sema, name: shards/, severity: critical}
+            exp_annotations:
+              summary: "sema reports fewer holders of shards/ than the expected 64. Work may have stopped."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaholdersmissing
+      - alertname: SemaHoldersMissing
+        eval_time: 5m15s
+        exp_alerts:
+          - exp_labels: {job: sema, name: shards/, severity: critical}
+            exp_annotations:
+              summary: "sema reports fewer holders of shards/ than the expected 64. Work may have stopped."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaholdersmissing
+
+  - name: SemaHoldersMissing fires if no leader reports a name, but not during a failover or for a name that needs no holder
+    interval: 15s
+    input_series:
+      - {series: 'sema_lock_holders_expected{job="sema", instance="a", name="leader"}', values: 1x40}
+      - {series: 'sema_lock_holders_expected{job="sema", instance="a", name="exports"}', values: 0x40}
+      - {series: 'sema_lock_holders{job="sema", instance="a", name="leader"}', values: 1x3 stale _x3 1x11 stale}
+    alert_rule_test:
+      - {alertname: SemaHoldersMissing, eval_time: 4m, exp_alerts: []}
+      - {alertname: SemaHoldersMissing, eval_time: 475s, exp_alerts: []}
+      - alertname: SemaHoldersMissing
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: sema, name: leader, severity: critical}
+            exp_annotations:
+              summary: "sema reports fewer holders of leader than the expected 1. Work may have stopped."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaholdersmissing
+
   - name: SemaDeadlock fires after a minute and ignores shorter deadlocks
     interval: 15s
     input_series:

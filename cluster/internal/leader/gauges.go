@@ -5,6 +5,7 @@ import (
 
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // Gauges is a leader's current state, for metrics.
@@ -17,11 +18,15 @@ type Gauges struct {
 	// ClockLag is how far the wall clock has advanced beyond the monotonic clock during this term. Slewing
 	// affects both, so the difference changes only if the wall clock is set or the machine is suspended.
 	ClockLag time.Duration
+	// Occupancy has the counts for [Config.MetricsLocks]. It is nil until they are first counted, and must not be modified.
+	Occupancy map[string]fsm.Occupancy
 }
 
 // Gauges returns the leader's current state in O(1).
 func (l *Leader) Gauges() Gauges {
+	occupancy, _ := l.occupancy.Load().(map[string]fsm.Occupancy)
 	return Gauges{
+		Occupancy:   occupancy,
 		Queued:      l.queue.longestLane(),
 		Expired:     l.expired.Load(),
 		Deadlocks:   len(l.deadlocks.load()),
@@ -62,5 +67,32 @@ func (l *Leader) countExpired() {
 		}
 		l.expired.Store(expired)
 		pause.Reset(max(time.Second, 100*(clock.Monotonic()-began)))
+	}
+}
+
+// maxOccupancyPause bounds the age of [Gauges.Occupancy], on which an alert depends.
+const maxOccupancyPause = 10 * time.Second
+
+// countOccupancy counts the holders and waiters of [Config.MetricsLocks] periodically until the term ends, so that a
+// scrape does not read the state. It uses at most 1% of the time, unless that would exceed maxOccupancyPause.
+func (l *Leader) countOccupancy() {
+	if len(l.env.MetricsLocks) == 0 {
+		return
+	}
+	for {
+		began := l.env.Clock.Monotonic()
+		occupancy := map[string]fsm.Occupancy{}
+		for _, name := range l.env.MetricsLocks {
+			counts, err := l.env.Machine.Occupancy(l.ctx, name, l.clock.now())
+			if err != nil {
+				return
+			}
+			occupancy[name] = counts
+		}
+		l.occupancy.Store(occupancy)
+		pause := max(time.Second, 100*(l.env.Clock.Monotonic()-began))
+		if !wakeup.Sleep(l.ctx, min(pause, maxOccupancyPause)) {
+			return
+		}
 	}
 }

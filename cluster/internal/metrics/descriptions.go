@@ -88,6 +88,10 @@ var (
 	descWaiting    = describe("waiting_calls", "Requests waiting for a lock at this node.")
 	descWaitingMax = describe("waiting_limit_calls", "Maximum number of requests that can wait for a lock at this node.")
 
+	descLockHolders  = describe("lock_holders", "Unexpired holders of a name or prefix in --metrics-locks, counted every 1 to 10 s.", "name")
+	descLockWaiters  = describe("lock_waiters", "Waiters for a name or prefix in --metrics-locks.", "name")
+	descLockExpected = describe("lock_holders_expected", "Holders that this node's --metrics-locks expects.", "name")
+
 	descCallBytes      = describe("request_memory_bytes", "Memory reserved for requests in progress, other than waits and watches.")
 	descCallRejections = describe("request_memory_rejections_total", "Requests rejected because the memory for requests in progress was used up.")
 
