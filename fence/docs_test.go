@@ -11,9 +11,9 @@ func TestManualShowsStatements(t *testing.T) {
 	squeeze := func(s string) string { return strings.Join(strings.Fields(s), " ") }
 	for path, statements := range map[string][]string{
 		"docs/guides/fencing.md":         {Schema},
-		"docs/guides/fencing-details.md": {MySQLSchema},
-		"docs/guides/fencing-sql.md":     {advance, mysqlLockRow, mysqlReadLatest, mysqlReadSnapshot, mysqlStoreToken},
-		"docs/guides/fencing-shared.md":  {HoldersSchema, rejectFormer, advanceFence, enter},
+		"docs/guides/fencing-details.md": {MySQLSchema, advance, mysqlLockRow, mysqlReadLatest, mysqlReadSnapshot, mysqlStoreToken},
+		"docs/guides/fencing-shared.md":  {rejectFormer, advanceFence, enter},
+		"examples/fencing/holders.sql":   {HoldersSchema},
 	} {
 		page, err := os.ReadFile("../" + path)
 		if err != nil {

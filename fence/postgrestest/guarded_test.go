@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The statements of docs/guides/fencing-sql.md.
+// The statements of docs/guides/fencing-details.md.
 const (
 	guardedUpdate = `UPDATE report SET body = $1, token = $2 WHERE id = $3 AND token <= $2`
 
@@ -20,8 +20,8 @@ WHERE r.token <= excluded.token`
 // The documentation has the same statements as these tests.
 func TestDocumentation(t *testing.T) {
 	for page, statements := range map[string][]string{
-		sqlPage:    {reports, guardedUpdate, guardedUpsert, selectForUpdate},
-		sharedPage: {fencedReports, fencedUpdate, fencedUpsert, addFence, mixedUpdate},
+		detailsPage: {reports, guardedUpdate, guardedUpsert, selectForUpdate},
+		sharedPage:  {fencedReports, fencedUpdate, fencedUpsert, addFence, mixedUpdate},
 	} {
 		for _, statement := range statements {
 			if !strings.Contains(squeeze(readPage(t, page)), squeeze(statement)) {

@@ -21,7 +21,7 @@ import (
 )
 
 func TestRecipeCodeMatchesGoPage(t *testing.T) {
-	const page = "docs/guides/fencing-go.md"
+	const page = "docs/guides/fencing-drivers.md"
 	var source strings.Builder
 	for _, file := range []string{"layer_recipes_test.go", "layers_test.go", "recipes_test.go"} {
 		source.WriteString(squeeze(readPage(t, "fence/postgrestest/"+file)))

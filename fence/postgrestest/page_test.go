@@ -16,7 +16,6 @@ import (
 const (
 	exclusivePage = "docs/guides/fencing.md"
 	detailsPage   = "docs/guides/fencing-details.md"
-	sqlPage       = "docs/guides/fencing-sql.md"
 	sharedPage    = "docs/guides/fencing-shared.md"
 )
 
@@ -43,10 +42,6 @@ func codeBlocks(t *testing.T, page, language string) (blocks []string) {
 func pageStatements(t *testing.T, page string) (statements []string) {
 	t.Helper()
 	for _, block := range codeBlocks(t, page, "sql") {
-		if strings.HasPrefix(block, "DO ") { // its semicolons are inside a string
-			statements = append(statements, block)
-			continue
-		}
 		for statement := range strings.SplitSeq(block, ";\n") {
 			statements = append(statements, strings.TrimSpace(statement))
 		}
@@ -57,12 +52,12 @@ func pageStatements(t *testing.T, page string) (statements []string) {
 // statement returns the first documented statement for exclusive locks that contains the text.
 func statement(t *testing.T, text string) string {
 	t.Helper()
-	for _, s := range append(pageStatements(t, exclusivePage), pageStatements(t, sqlPage)...) {
+	for _, s := range append(pageStatements(t, exclusivePage), pageStatements(t, detailsPage)...) {
 		if strings.Contains(s, text) {
 			return s
 		}
 	}
-	t.Fatalf("%s and %s have no statement with %q", exclusivePage, sqlPage, text)
+	t.Fatalf("%s and %s have no statement with %q", exclusivePage, detailsPage, text)
 	return ""
 }
 
@@ -140,14 +135,13 @@ type pageStep struct {
 // Every statement of the fencing guides works however the driver passes its parameters.
 func TestRecipeStatementsWorkWithEveryDriver(t *testing.T) {
 	const name = "7265706f7274"
+	holdersSchema := readPage(t, "examples/fencing/holders.sql")
 	pages := map[string][]pageStep{
 		exclusivePage: {
 			{prefix: "CREATE TABLE IF NOT EXISTS sema_fence"},
 		},
 		detailsPage: {
 			{prefix: "CREATE TABLE IF NOT EXISTS sema_fence", mysql: true},
-		},
-		sqlPage: {
 			{prefix: "SET LOCAL", before: statement(t, "CREATE TABLE IF NOT EXISTS sema_fence")},
 			{prefix: "INSERT INTO sema_fence AS f", args: []any{"report", 5}, rows: 1},
 			{prefix: "INSERT INTO sema_fence (", mysql: true, args: []any{name, 5}, rows: 1},
@@ -164,8 +158,7 @@ func TestRecipeStatementsWorkWithEveryDriver(t *testing.T) {
 			{prefix: "CREATE TABLE report"},
 			{prefix: "UPDATE report", before: "INSERT INTO report VALUES (7, '', '{6,5}')", args: []any{"it's", "{5,4}", 7}, rows: 1},
 			{prefix: "INSERT INTO report", args: []any{"it's", "{5,4}", 7}, rows: 1},
-			{prefix: "DO "},
-			{prefix: "SELECT beside", before: "INSERT INTO sema_fence VALUES ('report', 4)", args: []any{"report", 4}, rows: 1},
+			{prefix: "SELECT beside", before: holdersSchema + ";INSERT INTO sema_fence VALUES ('report', 4)", args: []any{"report", 4}, rows: 1},
 			{prefix: "UPDATE sema_fence_holder", args: []any{"report", "{6,5}"}, rows: 1},
 			{prefix: "WITH newest", args: []any{"report", "{6,5}"}, rows: 2},
 			{prefix: "SET LOCAL"},
@@ -182,7 +175,6 @@ func TestRecipeStatementsWorkWithEveryDriver(t *testing.T) {
 			eachMySQL(t, func(t *testing.T, db database) {
 				db.must("DROP TABLE sema_fence")
 				runPage(db, detailsPage, pages[detailsPage], pass)
-				runPage(db, sqlPage, pages[sqlPage], pass)
 			})
 		})
 	}

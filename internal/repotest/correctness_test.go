@@ -39,17 +39,12 @@ var tokenCheck = regexp.MustCompile(`fence\.(advance|Advance)|sema_fence`)
 func TestFencingProgramsAreCopiesOfTestedOnes(t *testing.T) {
 	t.Chdir(root)
 	hasOwnTests := map[string]bool{
-		"docs/guides/fencing.md":            true,
-		"docs/guides/fencing-details.md":    true,
-		"docs/guides/fencing-sql.md":        true,
-		"docs/guides/fencing-python.md":     true,
-		"docs/guides/fencing-shared.md":     true,
-		"docs/guides/web.md":                true,
-		"docs/guides/simulation.md":         true,
-		"docs/guides/fencing-go.md":         true,
-		"docs/guides/fencing-java.md":       true,
-		"docs/guides/fencing-typescript.md": true,
-		rulesPage:                           true,
+		"docs/guides/fencing.md":         true,
+		"docs/guides/fencing-details.md": true,
+		"docs/guides/fencing-drivers.md": true,
+		"docs/guides/fencing-shared.md":  true,
+		"docs/guides/web.md":             true,
+		rulesPage:                        true,
 	}
 	tested := firstBlockOfEachLanguage(read(t, "docs/guides/fencing.md"))
 	checkpointTests := read(t, "fence/postgrestest/checkpoint_recipe_test.go") // they also pause the holder

@@ -1,4 +1,4 @@
-// The tests that every data layer must pass, with its calls from docs/guides/fencing-typescript.md.
+// The tests that every data layer must pass, with its calls from docs/guides/fencing-drivers.md.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -11,7 +11,7 @@ import { longTTL, timeout } from "./fixtures.js";
 import { grant, inTurn, mockNode, TOKEN } from "./mock.js";
 
 export const server = servers.find(({ isPostgres }) => isPostgres);
-export const guide = readFileSync(new URL("../../docs/guides/fencing-typescript.md", import.meta.url), "utf8");
+export const guide = readFileSync(new URL("../../docs/guides/fencing-drivers.md", import.meta.url), "utf8");
 
 /** Runs the body of a function with the given variables. */
 export function evaluate(body, variables) {

@@ -14,9 +14,8 @@ export function blocksOf(page) {
 }
 
 /** `contexts` declares, for each block, what the page's text defines. The blocks import libraries from `modules`. */
-export function assertCompiles(page, contexts, modules) {
-  const blocks = blocksOf(page);
-  assert.equal(blocks.length, contexts.length, `the number of blocks in ${page}`);
+export function assertCompiles(blocks, contexts, modules) {
+  assert.equal(blocks.length, contexts.length, "the number of blocks");
   const dir = mkdtempSync(join(modules, "manual-"));
   try {
     const files = blocks.map((_, i) => `block${i}.mts`);

@@ -13,12 +13,14 @@ const CONTEXTS = {
 const COMPILED_ELSEWHERE = [
   "docs/clients/typescript.md", // package.test.js
   "docs/guides/scheduled-jobs.md", // package.test.js
-  "docs/guides/fencing-typescript.md", // layers/types.test.js
+  "docs/guides/fencing-drivers.md", // layers/types.test.js
   "docs/guides/web.md", // its blocks are excerpts of examples/web/express
 ];
 
 for (const [page, contexts] of Object.entries(CONTEXTS)) {
-  test(`the blocks of ${page} compile`, () => assertCompiles(page, contexts, join(root, "typescript/node_modules")));
+  test(`the blocks of ${page} compile`, () => {
+    assertCompiles(blocksOf(page), contexts, join(root, "typescript/node_modules"));
+  });
 }
 
 test("no other page has a TypeScript block", () => {

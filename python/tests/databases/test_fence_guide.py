@@ -1,4 +1,4 @@
-"""Runs the code of the page "Fencing in Python"."""
+"""Runs the Python code of the page "Fencing with drivers and ORMs", and the models that it links to."""
 
 from __future__ import annotations
 
@@ -16,10 +16,11 @@ from databases.models import django_entry_model, django_model, sqlalchemy_model
 from semanode import Lock, StaleToken, fence
 from semanode.testing import FakeCluster
 
-PAGE = Path(__file__).parents[3] / "docs/guides/fencing-python.md"
-DJANGO, ROUTER, SQLALCHEMY, BIND, MODEL, MYSQL_MODEL = re.findall(
-    r"^```python\n(.*?)^```", PAGE.read_text("utf-8"), re.M | re.S
-)
+CHECKOUT = Path(__file__).parents[3]
+PAGE = CHECKOUT / "docs/guides/fencing-drivers.md"
+DJANGO, ROUTER, SQLALCHEMY, BIND = re.findall(r"^```python\n(.*?)^```", PAGE.read_text("utf-8"), re.M | re.S)
+MODEL = (CHECKOUT / "examples/fencing/sqlalchemy_model.py").read_text("utf-8")
+MYSQL_MODEL = (CHECKOUT / "examples/fencing/sqlalchemy_model_mysql.py").read_text("utf-8")
 
 pytestmark = pytest.mark.parametrize("server", [*SERVERS, SQLITE])
 
@@ -158,7 +159,8 @@ def test_model_keeps_table_in_alembic_and_can_create_it(
 
     base = orm.declarative_base(metadata=MetaData(naming_convention=convention))
     assert [change[0] for change in changes()] == ["remove_table"]
-    run(MODEL if database.server in (POSTGRES, SQLITE) else MYSQL_MODEL, Base=base)
+    model = MODEL if database.server in (POSTGRES, SQLITE) else MYSQL_MODEL
+    run(re.sub(r"class Base\(.*\n.*\n", "", model), Base=base)  # as in a program that has its own base class
     assert changes() == []
 
     lock = acquire("a")

@@ -62,7 +62,7 @@ export function identify(tx: unknown): Target {
   }
   throw new InvalidRequestError(
     "fence.advance does not recognize its first argument: pass the pg client or the mysql2 connection that runs the " +
-      "transaction, or a function that runs one statement in it (docs/guides/fencing-typescript.md)",
+      "transaction, or a function that runs one statement in it (docs/guides/fencing-drivers.md#typescript)",
   );
 }
 

@@ -83,7 +83,7 @@ function mysqlUnsupported(cause: unknown): InvalidRequestError {
   return new InvalidRequestError(
     "fence.advance accepts a function only for PostgreSQL. In MySQL and MariaDB, it needs the connection's status to " +
       "detect a missing transaction: pass the mysql2 connection that runs the transaction " +
-      "(docs/guides/fencing-typescript.md#mysql-and-mariadb)",
+      "(docs/guides/fencing-drivers.md#typescript-with-mysql-and-mariadb)",
     { cause },
   );
 }

@@ -7,7 +7,7 @@ import { defineContract, postgres15, postgresDriver } from "@prisma/orm-postgres
 import prisma8 from "@prisma/orm-postgres/runtime";
 import { timeout } from "../fixtures.js";
 import { describeLayer } from "../layer-cases.js";
-import { block } from "./guide.js";
+import { example } from "./guide.js";
 
 const SCHEMA_HEADER = `
 generator client {
@@ -23,7 +23,7 @@ datasource db {
 function generateClient() {
   const cwd = join(import.meta.dirname, "node_modules/.generated");
   mkdirSync(cwd, { recursive: true });
-  writeFileSync(join(cwd, "schema.prisma"), SCHEMA_HEADER + block("model SemaFence"));
+  writeFileSync(join(cwd, "schema.prisma"), SCHEMA_HEADER + example("schema.prisma"));
   // These keep Prisma from checking for updates and from downloading its migration engine, which is not needed.
   const env = { ...process.env, CHECKPOINT_DISABLE: "1", PRISMA_SCHEMA_ENGINE_BINARY: "/bin/false" };
   const options = { cwd, env, timeout: 5 * timeout };

@@ -1,7 +1,8 @@
-// The blocks of docs/guides/fencing-typescript.md compile with "tsc --strict".
+// The blocks of docs/guides/fencing-drivers.md compile with "tsc --strict".
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { assertCompiles, CLIENT } from "../manual-types.js";
+import { blocks } from "./guide.js";
 
 const PROGRAM = `${CLIENT}
 import { drizzle } from "drizzle-orm/node-postgres";
@@ -13,5 +14,5 @@ const POOL = 'import pg from "pg"; declare const connectionString: string;';
 
 test("the guide's blocks compile", () => {
   const modules = fileURLToPath(new URL("node_modules", import.meta.url));
-  assertCompiles("docs/guides/fencing-typescript.md", [PROGRAM, POOL, ""], modules);
+  assertCompiles(blocks, [PROGRAM, POOL, ""], modules);
 });

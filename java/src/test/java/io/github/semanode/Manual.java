@@ -42,11 +42,7 @@ public final class Manual implements AutoCloseable {
 
     /** The examples of redis.md use the gateway instead of this client, and are tested with it. */
     private static final List<String> PAGES = List.of(
-            "docs/clients/java.md",
-            "docs/clients/java-features.md",
-            "docs/guides/spring.md",
-            "docs/guides/fencing.md",
-            "docs/guides/fencing-java.md");
+            "docs/clients/java.md", "docs/clients/java-features.md", "docs/guides/spring.md", "docs/guides/fencing.md");
 
     private static final Pattern BLOCK = Pattern.compile("(?ms)^```java\n(.*?)^```");
     private static final Pattern CLASS = Pattern.compile("(?m)^(?:public )?class (\\w+)");
@@ -97,6 +93,7 @@ public final class Manual implements AutoCloseable {
                 examples.add(new Example(name, block.group(1)));
             }
         }
+        examples.add(new Example("SlowWork", read("examples/fencing/SlowWork.java")));
         compile(dir);
         loader = new URLClassLoader(new URL[] {dir.toUri().toURL()}, Manual.class.getClassLoader());
     }
