@@ -141,6 +141,10 @@ func (r ExerciseReport) String() string {
 // A section must return when its context is done. If one is still running long after the exercise
 // ends, the test panics or, in real time, fails after 30 s. A section must also report failure by
 // returning an error, not by calling t.Fatal. Exercise must not be called inside a synctest bubble.
+//
+// The run is inconclusive unless some write had a stale token, so an effect must return an error if its
+// store rejects the token. For a slow section in real time, raise the TTL and the Duration. A failing
+// run prints its seed. To repeat its faults, set [Options.Seed] and run the test with -count 20.
 func Exercise(t *testing.T, opts ExerciseOptions, section Section) {
 	t.Helper()
 	if report := Examine(t, opts, section); !report.OK() {

@@ -15,11 +15,6 @@ import (
 
 // The step "detection" also runs these tests with an old and the newest version of pgx.
 
-func TestSimulatePgxGuide(t *testing.T) {
-	t.Setenv("TEST_DSN", openEmpty(t).dsn)
-	TestSell(t)
-}
-
 func TestSimulatePgxFindsMissingTokenCheck(t *testing.T) {
 	wantFailure(t, "native, no check", `(?s)Check failed: the balance.*"COMMIT of ledger_pgx_test.go:\d+ from :\d+`)
 }

@@ -55,11 +55,6 @@ func wantFailureAt(t *testing.T, dsn, variant, pattern string) {
 	}
 }
 
-func TestSimulateGuide(t *testing.T) {
-	t.Setenv("TEST_DSN", openEmpty(t).dsn)
-	TestDeposit(t)
-}
-
 func TestSimulateFindsMissingTokenCheck(t *testing.T) {
 	wantFailure(t, "no check", `(?s)Check failed: the balance.*"COMMIT of ledger_test.go:\d+ from :\d+`)
 }

@@ -18,9 +18,7 @@ func TestReadmePrograms(t *testing.T) {
 		{"README.md", "examples/embed/main.go", "func run("},
 		{"README.md", "examples/faults_test.go", "func TestDeposits("},
 		{"docs/guides/simulation.md", "examples/faults_test.go", "func (s fakeStore) transact("},
-		{"docs/guides/simulation.md", "fence/postgrestest/simulate_guide_test.go", "import ("},
-		{"docs/guides/simulation.md", "fence/postgrestest/simulate_pgx_guide_test.go", "import ("},
-
+		{"docs/guides/fencing.md", "examples/simulation/deposit_test.go", "func deposit("},
 		{"docs/guides/embedding.md", "examples/three-nodes/main.go", "package main"},
 		{"docs/guides/recipes.md", "examples/leader/main.go", "func campaign("},
 		{"docs/guides/recipes.md", "examples/shards_test.go", "func pollFeeds("},
@@ -39,12 +37,28 @@ func TestReadmePrograms(t *testing.T) {
 	}
 }
 
+// The guides show parts of these examples, without their indentation.
+func TestGuideExcerpts(t *testing.T) {
+	t.Chdir(root)
+	for _, p := range []struct{ page, path, begin string }{
+		{"docs/guides/simulation.md", "examples/simulation/deposit_test.go", "var confirmed"},
+	} {
+		_, rest, found := strings.Cut(read(t, p.page), "```go\n"+p.begin)
+		excerpt, _, _ := strings.Cut(rest, "```")
+		source := strings.ReplaceAll(read(t, p.path), "\n\t", "\n")
+		if !found || !strings.Contains(source, p.begin+excerpt) {
+			t.Errorf("%s does not contain the code of %s that starts at %q", p.path, p.page, p.begin)
+		}
+	}
+}
+
 // One command runs all of the guide's tests that need a database. It would pass even if it selected none of them.
 func TestSimulationGuideCommandSelectsDatabaseTests(t *testing.T) {
 	t.Chdir(root)
 	page := read(t, "docs/guides/simulation.md")
 	command := regexp.MustCompile(`(?m)^TEST_DSN=.* go test(?:.* -run[ =](\S+))?`).FindStringSubmatch(page)
-	tests := regexp.MustCompile(`func (Test\w+).*\n.*"TEST_DSN"`).FindAllStringSubmatch(page, -1)
+	examples := read(t, "examples/simulation/deposit_test.go") + read(t, "examples/simulation/sell_test.go")
+	tests := regexp.MustCompile(`func (Test\w+).*\n.*"TEST_DSN"`).FindAllStringSubmatch(examples, -1)
 	if command == nil || len(tests) < 2 {
 		t.Fatalf("found the command %q and %d tests, want a command and at least 2 tests", command, len(tests))
 	}

@@ -31,7 +31,7 @@ FURTHER_STEPS = {
     r"compat/|fsm/|proto/": "compat",
     r"internal/redis/": "redis",
     r"internal/webui/": "webui",
-    r"fence/": "postgres",
+    r"fence/|examples/simulation/": "postgres",
     r"fence/|(python/semanode|typescript/src)/fence|java/.*(Fence|Statements|Database)|.*/fencing": "fencing",
     r"typescript/(src/fence|test/layer)|docs/guides/fencing-drivers|examples/fencing|.*_django_cache": "data-layers",
     r"examples/web/|docs/guides/web\.md": "web",

@@ -1,8 +1,4 @@
-//go:build unix
-
-// This is the test of docs/guides/simulation.md. TestSimulateGuide runs it with a database.
-
-package postgrestest_test
+package simulation
 
 import (
 	"context"
@@ -15,9 +11,35 @@ import (
 
 	_ "github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/fence"
 	"github.com/semanode/sema/testcluster"
 )
+
+// deposit is the program of docs/guides/fencing.md.
+func deposit(ctx context.Context, c *client.Client, db *sql.DB, account, amount int64) error {
+	lock, err := c.Lock(ctx, fmt.Sprintf("account/%d", account), client.LockOptions{Wait: 10 * time.Second, AtMost: time.Minute})
+	if err != nil {
+		return err
+	}
+	defer lock.Unlock(ctx)
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	if err := fence.AdvanceLock(ctx, tx, lock.Info()); err != nil {
+		return err
+	}
+	var balance int64
+	if err := tx.QueryRowContext(ctx, "SELECT balance FROM account WHERE id = $1", account).Scan(&balance); err != nil {
+		return err
+	}
+	if _, err := tx.ExecContext(ctx, "UPDATE account SET balance = $1 WHERE id = $2", balance+amount, account); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
 
 func TestDeposit(t *testing.T) {
 	dsn := os.Getenv("TEST_DSN")

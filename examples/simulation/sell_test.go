@@ -1,8 +1,4 @@
-//go:build unix
-
-// This is the test for pgx of docs/guides/simulation.md. TestSimulatePgxGuide runs it with a database.
-
-package postgrestest_test
+package simulation
 
 import (
 	"context"
@@ -20,7 +16,7 @@ import (
 	"github.com/semanode/sema/testcluster"
 )
 
-// sell is the program under test.
+// sell is a program that uses pgx without package database/sql.
 func sell(ctx context.Context, c *client.Client, pool *pgxpool.Pool) error {
 	lock, err := c.Lock(ctx, "show", client.LockOptions{Wait: 10 * time.Second})
 	if err != nil {
