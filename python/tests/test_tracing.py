@@ -118,8 +118,8 @@ async def test_failed_work_is_no_error_of_the_lock(wrapper):
 async def test_wrapper_does_not_let_a_loss_cancel_the_commit_of_the_fastapi_helper():
     wrapper = Wrapper(is_async=True)
     client = wrapper.fake.client()
-    guide = (ROOT / "docs/guides/web.md").read_text("utf-8")
-    [helper] = re.findall(r"^@asynccontextmanager\nasync def locked.*?\n\n\n", guide, re.M | re.S)
+    example = (ROOT / "examples/web/fastapi/async_app.py").read_text("utf-8")
+    [helper] = re.findall(r"^@asynccontextmanager\nasync def locked.*?\n\n\n", example, re.M | re.S)
     names = {"asynccontextmanager": asynccontextmanager, "AsyncIterator": AsyncIterator, "semanode": semanode}
     names |= {"client": client, "TTL": 3600}
     exec(helper, names)
