@@ -78,11 +78,10 @@ func (s *shell) run(script string) error {
 }
 
 func TestEmbeddingGuideShowsThisCode(t *testing.T) {
-	source := readUnindented(t, "locks.go")
+	source := readUnindented(t, "locks.go") + readUnindented(t, "../three-nodes/main.go")
 	for _, block := range codeBlocks(t, embeddingGuide, "go", "") {
-		isExcerpt := !strings.HasPrefix(block, "package main")
-		if isExcerpt && !strings.Contains(source, block) {
-			t.Errorf("locks.go does not contain this excerpt from %s:\n%s", embeddingGuide, block)
+		if !strings.Contains(source, block) {
+			t.Errorf("the examples do not contain this excerpt from %s:\n%s", embeddingGuide, block)
 		}
 	}
 }

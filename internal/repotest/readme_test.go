@@ -19,7 +19,6 @@ func TestReadmePrograms(t *testing.T) {
 		{"README.md", "examples/faults_test.go", "func TestDeposits("},
 		{"docs/guides/simulation.md", "examples/faults_test.go", "func (s fakeStore) transact("},
 		{"docs/guides/fencing.md", "examples/simulation/deposit_test.go", "func deposit("},
-		{"docs/guides/embedding.md", "examples/three-nodes/main.go", "package main"},
 		{"docs/guides/recipes.md", "examples/leader/main.go", "func campaign("},
 		{"docs/guides/recipes.md", "examples/shards_test.go", "func pollFeeds("},
 		{"docs/reference/semaphore-service.md", "examples/isolate_test.go", "func nightlyReport("},
@@ -42,6 +41,7 @@ func TestGuideExcerpts(t *testing.T) {
 	t.Chdir(root)
 	for _, p := range []struct{ page, path, begin string }{
 		{"docs/guides/simulation.md", "examples/simulation/deposit_test.go", "var confirmed"},
+		{"docs/guides/embedding.md", "examples/three-nodes/main.go", "config := "},
 	} {
 		_, rest, found := strings.Cut(read(t, p.page), "```go\n"+p.begin)
 		excerpt, _, _ := strings.Cut(rest, "```")
