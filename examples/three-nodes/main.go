@@ -1,5 +1,11 @@
 // Three-nodes is one of three processes that form a cluster and take turns holding a lock. Its argument is the ID of its
 // node: n1, n2 or n3. See docs/guides/embedding.md.
+//
+// If you stop all three, the last one has no majority and cannot release a lock that it holds. After you start them
+// again, the first turn may therefore have to wait for that lock's TTL of 30 s.
+//
+// To use a copy of this program, run "go mod init three-nodes" in its directory, add Sema to that module as
+// docs/clients/go.md describes, and run "go install".
 package main
 
 import (

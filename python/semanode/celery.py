@@ -43,6 +43,10 @@ class BeatMixin:
     - A solar event, or django-celery-beat's `start_time`: if that time is more than 30 seconds after the last run.
     - A one-off time (`clocked`): if it differs from the schedule of the last run.
 
+    That needs the `read` permission for the prefix. For a changed schedule of a custom class, also rename the entry.
+    While replicas have different crontabs for an entry, both apply. Each process may add its own jitter to an interval,
+    but not to a crontab or a one-off time, because each replica's time then counts as a separate run.
+
     No lock lasts more than 7 days. With a longer period, a replica that is due over 7 days after another repeats the
     task, and beat logs a warning. Use a crontab then, which is late only on a replica that was down when it was due.
     """
