@@ -12,8 +12,6 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
 )
 
 // saveIdleTimeout is how long a node may pause between two chunks of a backup. The node reads the
@@ -69,15 +67,7 @@ func saveFrom(ctx context.Context, n *node, req sema.SaveRequest, w *countingWri
 	defer silence.Stop()
 	w.beforeWrite = func() { silence.Stop() }
 	w.afterWrite = func() { silence.Reset(saveIdleTimeout) }
-	var err error
-	if local, ok := n.client.(interface {
-		Save(context.Context, sema.SaveRequest, io.Writer) error
-	}); ok {
-		err = local.Save(ctx, req, w)
-	} else {
-		err = wire.ReceiveSave(semav1.NewBackupClient(n.conn), ctx, &semav1.SaveRequest{Stale: req.Stale}, w)
-		err = wire.ErrorFromStatus(err)
-	}
+	err := n.client.Save(ctx, req, w)
 	if err != nil && errors.Is(context.Cause(ctx), errSaveStalled) {
 		return errSaveStalled
 	}

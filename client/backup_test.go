@@ -12,12 +12,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/rpcclient"
 )
 
 // backupSender is a node that sends a backup in chunks, with a pause before each.
 type backupSender struct {
-	semav1.SemaClient
+	rpcclient.Services
 	chunks int
 	each   time.Duration
 	hangs  int // number of chunks after which it hangs; 0 means never

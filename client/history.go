@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -40,19 +41,17 @@ func (c *Client) Deadlocks(ctx context.Context, prefix string) ([]sema.Deadlock,
 }
 
 func (c *caller) History(ctx context.Context, req wire.HistoryRequest) (sema.History, error) {
-	resp, _, err := callService(ctx, c, readCall, wire.HistoryRequestToWire(req),
-		semav1.NewHistorianClient, semav1.HistorianClient.History)
+	resp, _, err := callService(ctx, c, readCall, wire.HistoryRequestToWire(req), rpcclient.Services.History)
 	return wire.HistoryFromWire(resp), err
 }
 
 func (c *caller) Rank(ctx context.Context, req wire.RankRequest) (sema.Ranking, error) {
-	resp, _, err := callService(ctx, c, readCall, wire.RankRequestToWire(req),
-		semav1.NewHistorianClient, semav1.HistorianClient.Rank)
+	resp, _, err := callService(ctx, c, readCall, wire.RankRequestToWire(req), rpcclient.Services.Rank)
 	return wire.RankingFromWire(resp), err
 }
 
 func (c *caller) Deadlocks(ctx context.Context, req wire.DeadlocksRequest) ([]sema.Deadlock, error) {
-	resp, _, err := callService(ctx, c, readCall, &semav1.DeadlocksRequest{Prefix: req.Prefix, Within: req.Within},
-		semav1.NewHistorianClient, semav1.HistorianClient.Deadlocks)
+	m := &semav1.DeadlocksRequest{Prefix: req.Prefix, Within: req.Within}
+	resp, _, err := callService(ctx, c, readCall, m, rpcclient.Services.Deadlocks)
 	return wire.DeadlocksFromWire(resp.GetDeadlocks()), err
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
 )
 
 // Revoke asks the holder of the lock with the given token to stop, and returns the lock. The holder is
@@ -33,8 +33,7 @@ func (c *Client) Revoke(ctx context.Context, name string, token uint64, grace ti
 // Revoke treats "not held" and "not found" as success if an earlier try may have been applied, because
 // the holder has then most likely released the lock in response to it.
 func (c *caller) Revoke(ctx context.Context, req wire.RevokeRequest) (sema.Info, error) {
-	resp, maybeApplied, err := callService(ctx, c, writeCall, wire.RevokeToWire(req),
-		semav1.NewRevokerClient, semav1.RevokerClient.Revoke)
+	resp, maybeApplied, err := callService(ctx, c, writeCall, wire.RevokeToWire(req), rpcclient.Services.Revoke)
 	if maybeApplied && (errors.Is(err, sema.ErrNotHeld) || errors.Is(err, sema.ErrNotFound)) {
 		info := sema.Info{Status: sema.OwnedBySomeoneElse, Name: req.Name, Token: req.Token}
 		info.SetCutoff(sema.Cutoff{Reason: sema.Revoked})

@@ -5,11 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"google.golang.org/grpc"
-
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
 )
 
 // Swap implements [wire.ClientAPI]. All tries carry the same attempt, so the request takes effect at most once. If req
@@ -62,13 +59,4 @@ func (c *caller) sendSwap(ctx context.Context, req wire.SwapRequest) (result wir
 		return wire.SwapResult{}, maybeApplied, err
 	}
 	return *call.Swapped, maybeApplied, nil
-}
-
-// unarySwap sends a Swap to a node that has no multiplexed stream.
-func unarySwap(ctx context.Context, n *node, call *wire.Call, opts ...grpc.CallOption) wire.Answer {
-	service, err := serviceOf(n, semav1.NewSwapperClient)
-	if err != nil {
-		return wire.Answer{Err: err}
-	}
-	return call.UnarySwap(ctx, service, opts...)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/dispatch"
+	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -20,14 +21,7 @@ import (
 // callers reach it without a connection or encoding. It ignores call options.
 type Local struct{ handler *handler }
 
-var (
-	_ semav1.SemaClient      = (*Local)(nil)
-	_ semav1.ForceClient     = (*Local)(nil)
-	_ semav1.RevokerClient   = (*Local)(nil)
-	_ semav1.SwapperClient   = (*Local)(nil)
-	_ semav1.HistorianClient = (*Local)(nil)
-	_ semav1.WatcherClient   = (*Local)(nil)
-)
+var _ rpcclient.Services = (*Local)(nil)
 
 // NewLocal returns a Local for the given configuration. It ignores cfg.TLS and cfg.Access.
 func NewLocal(cfg ServerConfig) *Local {

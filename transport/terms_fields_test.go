@@ -22,6 +22,7 @@ import (
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/httpapi"
+	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
 )
@@ -245,7 +246,7 @@ func asOptions[O any](t *testing.T, terms sema.Terms) (options O) {
 }
 
 func throughLockOptions(t *testing.T, terms sema.Terms) sema.Terms {
-	c := client.NewLocal(serve(t, "n1", nil).client, nil)
+	c := client.NewLocal(rpcclient.NewServices(serve(t, "n1", nil).conn), nil)
 	defer c.Close()
 	lock, err := c.Lock(t.Context(), "a", asOptions[client.LockOptions](t, terms))
 	mustSucceed(t, err)
@@ -254,7 +255,7 @@ func throughLockOptions(t *testing.T, terms sema.Terms) sema.Terms {
 }
 
 func throughIsolateOptions(t *testing.T, terms sema.Terms) sema.Terms {
-	c := client.NewLocal(serve(t, "n1", nil).client, nil)
+	c := client.NewLocal(rpcclient.NewServices(serve(t, "n1", nil).conn), nil)
 	defer c.Close()
 	work := func(_ context.Context, hold sema.Info) (sema.Terms, error) { return hold.Sharing().Terms, nil }
 	got, err := sema.Isolate(t.Context(), c, "a", "me", work, asOptions[sema.IsolateOptions](t, terms))
