@@ -27,7 +27,8 @@ const (
 // An error that matches [sema.ErrLost] means that the lock had already been lost, or that it was not
 // renewed in time and the cluster cannot confirm that it was still held. After any other error, the
 // lock may stay held until its TTL passes, and Unlock may be called again. Unlock stops trying after
-// one TTL, by which time the lock has expired. It sends no request if a renewal has shown that the lock is gone.
+// one TTL, by which time the lock has expired. It sends no request if a renewal has shown that the lock is gone,
+// or that its token belongs to another grant.
 //
 // After a revocation or the maximum hold time, Unlock releases the lock as usual. It returns nil if the
 // lock was still held, which means that the work has not overlapped with the next holder's.

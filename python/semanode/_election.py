@@ -24,6 +24,9 @@ class Election(Lifecycle):
     Use it with `with`, with `async with`, or through `start` and `close`. Its terms never overlap. The campaign
     continues through outages and errors of `lead`, which are logged. It ends permanently when it or its client is
     closed, when `lead` calls `sys.exit`, or at a failure that no retry can fix, such as a missing permission.
+
+    Rejected credentials end the campaign only in its first 15 s, and only if it has had no term yet. Otherwise, the
+    candidate logs the rejection and retries.
     """
 
     _wording = ELECTION

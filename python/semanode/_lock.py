@@ -83,11 +83,25 @@ class Lock:
     If the lock is lost, an `async with` block is cancelled and raises `LockLost`. A `with` block cannot be interrupted,
     so it should call `check`, or use `lost` or the `on_lost` callback. It raises `LockLost` at its end if another client
     may have held the lock in the meantime. A revocation and the end of the maximum hold time are reported in the same
-    ways, as `LockRevoked`. If a task learns of these from `check` or `lost`, it can clean up: its cancellation then waits
-    until the end of the current lease.
+    ways, as `LockRevoked`. If a task learns of these, or of the close of its election or worker, from `check` or
+    `lost`, it can clean up: its cancellation then waits until the end of the current lease.
 
     If a task is cancelled while it waits for `asyncio.to_thread` or `run_in_executor`, its block ends, but the lock stays
     held until that thread returns. Prefer `to_thread`, which also notifies the thread that it must stop.
+
+    A release is not a loss: `lost` stays unset, and `check` raises `NotHeld`. The end of a block waits up to 5 s for
+    its release, or up to 1 s after a loss, and the release then continues in the background. A forced release can go
+    unreported if the release has to be retried.
+
+    A signal handler can raise at almost any point, as Ctrl-C and Celery's `soft_time_limit` do. `with`, `async with`,
+    the decorators and `isolate_work_async` release the lock even if the exception interrupts the entry or the exit. If
+    other code ends the lock, such as an `ExitStack`, a wrapper class or `finally: lock.release()`, the exception can
+    arrive before the release has begun, and the client then renews the lock until you call `release`. Use the lock
+    directly in a `with` statement if a handler may raise. In asyncio, prefer `loop.add_signal_handler`, because an
+    exception can also interrupt the event loop itself.
+
+    In Jupyter, `owned` and `reentrant` do not work across cells. If running a cell again replaces a held lock object,
+    release it with `semanode.current_lock().release()`.
     """
 
     def __init__(self, client: _Client, options: Options) -> None:
@@ -165,7 +179,7 @@ class Lock:
 
     @property
     def lost(self) -> LossEvent:
-        """An event that is set when the lock is lost."""
+        """An event that is set when the lock is lost. It has the methods `is_set`, `wait` and `wait_async`."""
         return LossEvent(self._entry().lease)
 
     @property
@@ -247,6 +261,10 @@ class Lock:
         in the wind-down. It must not use `check` or `lost`, which still report the loss. If it does, or if the lease
         has ended, the call logs a warning and raises `LockLost`.
 
+        That exception also applies while a cancellation waits for the end of the lease. It does not apply if the call
+        runs in a task of its own, as under `asyncio.shield`, `gather` or Python 3.11's `wait_for`, or if it handles a
+        `TimeoutError`. In a separate coroutine function, the error of an awaited task or future has the same effect.
+
         The function runs in the loop's default executor. After a cancellation, its error is only logged. Permits that
         another task took with `acquire()` are not among the locks that this call keeps.
         """
@@ -274,7 +292,11 @@ class Lock:
         return True
 
     async def acquire_async(self, blocking: bool = True, timeout: Seconds | None = None) -> bool:
-        """The same as `acquire`, for coroutines. Unlike `async with`, it does not cancel the task after a loss."""
+        """The same as `acquire`, for coroutines. Unlike `async with`, it does not cancel the task after a loss.
+
+        To limit the wait, pass `timeout`. `asyncio.wait_for` may run the acquire in another task, which would then be
+        the holder.
+        """
         wait = self._explicit_wait(blocking, timeout)
         try:
             await self._enter_async(wait, None)
@@ -287,8 +309,9 @@ class Lock:
     def release(self) -> None:
         """Release the lock. Raises `NotHeld` if it is not held, and `LockLost` if it was lost before.
 
-        Another thread or task may release a lock from `acquire`, unless its own last call on this object was a failed
-        `acquire` or the release of its own lock.
+        Another thread or task may release a lock from `acquire`, provided that this object has only one holder. It gets
+        `NotHeld` if its own last call on this object was a failed `acquire` or the release of its own lock, so that a
+        stray `finally: lock.release()` does not release another caller's lock.
         """
         self._exit(self._entry_to_release(), None)
 
@@ -347,7 +370,12 @@ class Lock:
         await self._exit_async(self._entry_of_block(sys._getframe(1), _from), kind)
 
     def __call__(self, function: F) -> F:
-        """Decorate a function or coroutine function, so that each call holds the lock."""
+        """Decorate a function or coroutine function, so that each call holds the lock.
+
+        If the function returns a coroutine, the lock is held while that runs. In an event loop, a decorated wrapper of
+        an `async def` always returns a coroutine, which you must await. Generator functions raise `TypeError`, also
+        behind a wrapper.
+        """
         return _decorator.decorate(function, lambda args, kwargs: self)
 
     # Entering.
@@ -612,7 +640,17 @@ def _abandon_if_closed(loop: asyncio.AbstractEventLoop, lease: Lease) -> None:
 
 
 def current_lock() -> Lock:
-    """Return the lock that the calling code entered last, for example through a decorator. Raises `NotHeld` if none."""
+    """Return the lock that the calling code entered last, for example through a decorator. Raises `NotHeld` if none.
+
+    From Python 3.14, a free-threaded build starts each thread with a copy of its creator's context, and so with the
+    creator's locks. A pool thread later works for other callers too, so the client ignores the locks in a thread's
+    initial context, including one from `Thread(context=...)`.
+
+    However, `asyncio.run` in a pool thread copies that context, and the client cannot distinguish the copy from one
+    that a holder has shared deliberately. This function and a shared lock object can then refer to another holder's
+    lock, and the client logs one warning. To avoid the ambiguity, use `Lock.to_thread`, pass the token as an argument,
+    or set PYTHON_THREAD_INHERIT_CONTEXT=0.
+    """
     if entries := _caller.in_context():
         _caller.warn_if_inherited(entries[-1])
         return cast(Lock, entries[-1].lock)

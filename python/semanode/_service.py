@@ -115,6 +115,9 @@ class SemaphoreService:
     The cluster identifies a lock by its token, which this object remembers. `touch_semaphore_async` and
     `release_semaphore_async` therefore work through the object that acquired, in any thread or event loop of its
     process. Any other object, including a copy, must `adopt` the token first.
+
+    If your program defines its own `SemaphoreInfo`, mypy needs a `typing.cast`. The attribute `client` has all other
+    features.
     """
 
     def __init__(

@@ -37,6 +37,10 @@ class FakeCluster:
     """An isolated cluster for one test. All its clients and services see the same locks.
 
     Libraries that freeze time do not affect it. Use `advance` to let locks expire.
+
+    It never raises `Unavailable`: to test an outage, `redirect` to a `Client` of a test node that you stop. Its history
+    has no summaries, and it misses deadlocks that depend on queue order or reservations. For a pool, pass the member's
+    name to `lose` and `revoke`.
     """
 
     def __init__(self, *, clock_tokens: bool = False) -> None:

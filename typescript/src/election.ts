@@ -37,6 +37,9 @@ export interface Election extends AsyncDisposable {
   /**
    * Resolves when the campaign has ended after a `close` of the election or its client. It rejects if the acquire fails
    * permanently, as for a missing permission. That also emits a `SemaWarning`, and is never an unhandled rejection.
+   *
+   * Rejected credentials end the campaign only in its first 15 s, and only if it has had no term yet. Later they may be
+   * in a rotation, so the candidate warns and retries.
    */
   readonly done: Promise<void>;
 }

@@ -21,6 +21,8 @@ export interface Lock extends HeldPart, AsyncDisposable {
   /**
    * Aborts before another client can acquire the lock: with a `LockLostError` on a loss, and with a `NotHeldError` on
    * release. Reading its state consults the clock. Its listeners are late if the event loop is blocked.
+   *
+   * Listeners run in the `AsyncLocalStorage` context of the call that acquired the lock.
    */
   readonly signal: AbortSignal;
   /** Throws a `LockLostError` if the work must stop. It reads the clock, so it also works in synchronous code. */

@@ -16,6 +16,9 @@ import org.jspecify.annotations.Nullable;
  * logged. Its terms run on one thread, so they never overlap. It ends permanently when it or its client is closed, at an
  * {@link Error} on that thread other than a stack overflow in the task, or at a failure that no retry can fix, such
  * as a missing permission.
+ *
+ * <p>Rejected credentials end the campaign only if it has never had a queue position or a term. The client logs a lost
+ * leadership at once, but cannot stop a task that ignores its interrupt.
  */
 public final class Election implements AutoCloseable {
     /** The least time between two requests, in case the task returns or the request fails at once. */
