@@ -30,7 +30,7 @@ const (
 // recipeQuota returns a quota of that example for equal lists, and the one for lists that differ.
 func recipeQuota(t *testing.T, name string) (equal, differing string) {
 	t.Helper()
-	page, err := os.ReadFile("../docs/guides/recipes.md")
+	page, err := os.ReadFile("../docs/guides/elections.md")
 	testutil.Must(t, err)
 	heading := fmt.Sprintf("For %d shards, %d workers and a TTL of %v s", recipeShards, recipeWorkers, recipeTTL.Seconds())
 	_, table, _ := strings.Cut(string(page), heading)

@@ -41,7 +41,7 @@ func saveCheckpoint(ctx context.Context, db *sql.DB, shard string, lock *client.
 }
 
 func TestCheckpointCodeMatchesRecipe(t *testing.T) {
-	blocks := codeBlocks(t, "docs/guides/recipes.md", "go")
+	blocks := codeBlocks(t, "docs/guides/elections.md", "go")
 	i := slices.IndexFunc(blocks, func(code string) bool { return strings.HasPrefix(code, "func consume(") })
 	if i < 0 || !strings.Contains(readPage(t, "fence/postgrestest/checkpoint_recipe_test.go"), blocks[i]) {
 		t.Error("the tests do not run the recipe's code")

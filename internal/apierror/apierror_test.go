@@ -6,18 +6,16 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"os"
-	"regexp"
-	"slices"
+	"strings"
 	"testing"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
 )
 
-// Every error that package sema exports is registered here and listed in docs/clients/go.md.
+// Every error that package sema exports is registered here, and has the comment to which docs/clients/go.md refers.
 func TestExportedErrorsAreDocumented(t *testing.T) {
-	file, err := parser.ParseFile(token.NewFileSet(), "../../errors.go", nil, 0)
+	file, err := parser.ParseFile(token.NewFileSet(), "../../errors.go", nil, parser.ParseComments)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,25 +23,17 @@ func TestExportedErrorsAreDocumented(t *testing.T) {
 	for _, decl := range file.Decls {
 		if d, ok := decl.(*ast.GenDecl); ok && d.Tok == token.VAR {
 			for _, spec := range d.Specs {
-				exported = append(exported, "sema."+spec.(*ast.ValueSpec).Names[0].Name)
+				value := spec.(*ast.ValueSpec)
+				name := value.Names[0].Name
+				if !strings.HasPrefix(value.Doc.Text(), name+" ") {
+					t.Errorf("sema.%s has no comment", name)
+				}
+				exported = append(exported, name)
 			}
 		}
 	}
 	if got := len(apierror.All()); got != len(exported) {
 		t.Errorf("%d errors are registered, but %d are exported: %v", got, len(exported), exported)
-	}
-	page, err := os.ReadFile("../../docs/clients/go.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var explained []string
-	for _, row := range regexp.MustCompile("(?m)^\\| `(sema\\.Err\\w+)`").FindAllSubmatch(page, -1) {
-		explained = append(explained, string(row[1]))
-	}
-	slices.Sort(exported)
-	slices.Sort(explained)
-	if !slices.Equal(exported, explained) {
-		t.Errorf("docs/clients/go.md explains %v, want %v", explained, exported)
 	}
 }
 

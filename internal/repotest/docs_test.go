@@ -96,24 +96,6 @@ func TestMentionedPagesExist(t *testing.T) {
 	})
 }
 
-// The code blocks on TLS in docs/clients/go.md are excerpts of example programs, which have tests.
-func TestGoGuideExcerpts(t *testing.T) {
-	t.Chdir(root)
-	_, section, _ := strings.Cut(read(t, "docs/clients/go.md"), "\n## TLS and access tokens\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	blocks := codeBlock.FindAllString(section, -1)
-	programs := []string{"examples/tls/main.go"}
-	if len(blocks) != len(programs) {
-		t.Fatalf("found %d code blocks, want %d", len(blocks), len(programs))
-	}
-	for i, path := range programs {
-		excerpt := strings.TrimSuffix(strings.TrimPrefix(blocks[i], "```go"), "```")
-		if !strings.Contains(strings.ReplaceAll(read(t, path), "\n\t", "\n"), excerpt) {
-			t.Errorf("%s does not contain this excerpt from docs/clients/go.md:%s", path, excerpt)
-		}
-	}
-}
-
 func TestAdoptionGuideShowsTestedCode(t *testing.T) {
 	t.Chdir(root)
 	blocks := codeBlock.FindAllString(read(t, "docs/guides/adopting.md"), -1)

@@ -118,7 +118,7 @@ describe("the installed package", { concurrency: 4 }, () => {
   });
 
   test("runs in Deno with the permissions of the manual", { skip: !process.env.SEMA_DENO }, async () => {
-    const page = readFileSync(join(source, "../docs/reference/typescript-runtimes.md"), "utf8");
+    const page = readFileSync(join(source, "../docs/clients/typescript.md"), "utf8");
     const [, command] = /`deno (run [^`]*)`/.exec(page);
     cpSync(join(source, "test/programs/lock-and-spread.js"), join(project, "deno.mjs"));
     const node = await startNode();
