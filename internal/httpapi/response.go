@@ -125,7 +125,11 @@ func (a response) writeBody(w http.ResponseWriter) error {
 	if batch, ok := a.body.(batchJSON); ok {
 		return batch.write(w, e)
 	}
-	e.encode(expand(a.body))
+	if page, ok := a.body.(pageJSON); ok {
+		page.encode(e)
+	} else {
+		e.encode(expand(a.body))
+	}
 	body := e.out.Bytes()
 	if a.status != http.StatusOK {
 		body = hideToken(body)

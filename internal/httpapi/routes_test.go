@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -67,7 +68,7 @@ func TestForceRelease(t *testing.T) {
 func TestListIsPaginated(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
-	const all = 150
+	const all = sema.MaxPageSize + 50
 	for i := range all {
 		h.want(200, "POST", "/v1/acquire", fmt.Sprintf(`{"name": "job/%03d"}`, i))
 	}
