@@ -7,12 +7,14 @@ import enum
 import gc
 import math
 from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 from scripted import ScriptedNode, error
 from support import Network, eventually
 
 import semanode
+from semanode._runtime import _results
 from semanode.testing import FakeCluster
 
 
@@ -76,6 +78,31 @@ async def test_cancelled_step_of_a_list_loses_nothing(client: semanode.Client) -
         step.cancel()
         await asyncio.wait({step})
         assert [semaphore.name async for semaphore in locks] == ["a", "b"]
+
+
+def page(*names: str, after: str = "") -> tuple[int, dict[str, object]]:
+    locks = [{"name": name, "holders": [], "holding": 0, "waiting": 0} for name in names]
+    return 200, {"semaphores": locks, "next": after}
+
+
+@pytest.mark.parametrize("in_thread", [False, True])
+async def test_list_takes_one_step_per_page(in_thread: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    steps = Mock(wraps=_results.Job)
+    monkeypatch.setattr(_results, "Job", steps)
+    pages = page("a", "b", "c", after="c"), page(after="d"), page("e", "f", "g")
+    async with ScriptedNode(*pages) as node, semanode.Client(node.address) as client:
+        stream = client.list()
+        locks = await asyncio.to_thread(list, stream) if in_thread else [lock async for lock in stream]
+        assert "".join(lock.name for lock in locks) == "abcefg"
+        assert steps.call_count == len(pages) + 1
+
+
+async def test_closed_list_ends_within_a_page() -> None:
+    async with ScriptedNode(page("a", "b")) as node, semanode.Client(node.address) as client:
+        locks = client.list()
+        await anext(locks)
+        locks.close()
+        assert [lock async for lock in locks] == []
 
 
 async def test_failed_iterator_keeps_raising() -> None:

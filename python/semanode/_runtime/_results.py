@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
 from typing import Any, Generic, TypeVar
 
@@ -151,3 +152,26 @@ class Stream(Generic[T]):
         item = self._step.result()
         self._consumed = True
         return item
+
+
+class PagedStream(Stream[Any]):
+    """A `Stream` of the items of pages. It takes one step per page, because a step costs more than an item."""
+
+    def __init__(self, pages: AsyncGenerator[list[Any], None]) -> None:
+        super().__init__(pages)
+        self._page: deque[Any] = deque()
+
+    def __next__(self) -> Any:
+        while self._needs_step():
+            self._page.extend(super().__next__())
+        return self._page.popleft()
+
+    async def __anext__(self) -> Any:
+        while self._needs_step():
+            self._page.extend(await super().__anext__())
+        return self._page.popleft()
+
+    def _needs_step(self) -> bool:
+        """After a close or a fork, the step ends the iteration or raises."""
+        forked = self._step is not None and self._step.inherited
+        return not self._page or self._closed or forked

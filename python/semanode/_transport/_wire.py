@@ -246,17 +246,17 @@ def to_semaphore(of: dict[str, Any]) -> Semaphore:
     name = of["name"]
     return Semaphore(
         name=name,
-        holders=tuple(to_hold(holder, name) for holder in of["holders"]),
+        holders=tuple([to_hold(holder, name) for holder in of["holders"]]),
         holding=of["holding"],
-        line=tuple(map(_to_waiter, of.get("line", ()))),
+        line=tuple(map(_to_waiter, of["line"])) if "line" in of else (),
         waiting=of["waiting"],
         permits_in_use=of.get("permitsInUse", 0),
         permit_limit=of.get("permitLimit", 0),
         free=of.get("free"),
         expires_in=to_duration(of["expiresIn"]) if "expiresIn" in of else None,
-        reservations=tuple(map(_to_reservation, of.get("reservations", ()))),
+        reservations=tuple(map(_to_reservation, of["reservations"])) if "reservations" in of else (),
         reserved=of.get("reserved", 0),
-        deadlocks=tuple(map(_to_deadlock, of.get("deadlocks", ()))),
+        deadlocks=tuple(map(_to_deadlock, of["deadlocks"])) if "deadlocks" in of else (),
     )
 
 
