@@ -228,6 +228,23 @@ func (m *Machine) Locks(ctx context.Context, prefix string, exact bool, token ui
 	})
 }
 
+// Lock is like [Machine.Locks] for one hold. It takes logarithmic time, even if the name has many holders.
+func (m *Machine) Lock(of Hold, visit func(*Lock)) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	s, used := m.state.semaphores.get(of.Name)
+	if !used {
+		return
+	}
+	h, mem := s.lookup(of.Token)
+	finished := mem != nil && mem.finished
+	if h != nil && !finished {
+		var l Lock
+		m.state.describeLock(&l, s, h, mem, sema.StillHeld)
+		visit(&l)
+	}
+}
+
 // Waits is like [Machine.Locks], but visits all waits in progress.
 func (m *Machine) Waits(ctx context.Context, visit func(*Lock)) error {
 	var l Lock
