@@ -19,8 +19,8 @@ import (
 // TokenFile returns a [Config.TokenSource] that reads the access token from a file, ignoring
 // surrounding white space. It caches the token for one second, so the file can be replaced at any
 // time. While the file is missing or invalid, the last valid token stays in use, and
-// [log/slog.Default] gets one warning. A relative path is resolved when TokenFile is called. The program
-// may then change its working directory, or that directory may be renamed, but not both.
+// [log/slog.Default] gets one warning. A relative path is resolved once, when TokenFile is called,
+// so the program may then change its working directory.
 func TokenFile(path string) func() (string, error) {
 	warn := func(err error) { slog.Warn("sema: keeping the previous access token", "error", err) }
 	return identity.NewTokenFile(path, warn).Token

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/client"
@@ -53,6 +55,36 @@ func TestRevocationTakesEffectOrIsReported(t *testing.T) {
 			if strings.Contains(got, "worker") || strings.Contains(got, "billing") {
 				t.Errorf("%s: the warning %q quotes the file", step.name, got)
 			}
+		}
+	})
+}
+
+func TestMissingAccessFileKeepsRulesAndIsReported(t *testing.T) {
+	rules := "identities:\n- {name: reader, tokens: [" + reader.Hash().String() + "]}\n" +
+		"rules: [{who: [reader], names: [billing/], rights: [read]}]\n"
+	simulate(t, func(t *testing.T) {
+		logged := new(testutil.Buffer)
+		file := writeAccessFile(t, rules)
+		s := startWithMetrics(t, 1, func(c *cluster.Config) {
+			c.AccessFile = file
+			c.Logger = hclog.New(&hclog.LoggerOptions{Output: logged})
+		})
+		c := s.connect(client.Config{Endpoints: []string{s.leader().GRPCAddr()}, Token: string(reader)})
+		testutil.Must(t, os.Remove(file))
+		time.Sleep(2 * access.DefaultEvery)
+
+		for name, want := range map[string]error{"billing/1": sema.ErrNotFound, "other": sema.ErrDenied} {
+			if _, err := c.Get(t.Context(), name); !errors.Is(err, want) {
+				t.Errorf("%s: got %v, want %v", name, err, want)
+			}
+		}
+		st, err := c.Status(t.Context())
+		testutil.Must(t, err)
+		if got := st.Nodes[0].Warnings; !strings.Contains(got, "access file rejected") {
+			t.Errorf("the status has the warning %q, want one about the access file", got)
+		}
+		if got := logged.String(); !strings.Contains(got, "keeping the previous rules") {
+			t.Errorf("the log does not report the missing file:\n%s", got)
 		}
 	})
 }
