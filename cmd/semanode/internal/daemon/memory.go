@@ -3,45 +3,40 @@ package daemon
 import (
 	"context"
 	"errors"
-	"math/bits"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
+	"github.com/dustin/go-humanize"
 
 	"github.com/semanode/sema/internal/host"
 )
 
-// Size is a flag value for a number of bytes, such as 400MB or 2GiB.
+// Size is a flag value for a number of bytes, such as 400MB or 1.5GiB.
 type Size uint64
 
+// sizeUnits are the units of [Size.String], which unlike the library does not round.
 var sizeUnits = []struct {
 	name  string
 	bytes uint64
 }{
 	{"KiB", 1 << 10}, {"MiB", 1 << 20}, {"GiB", 1 << 30}, {"TiB", 1 << 40},
-	{"kB", 1e3}, {"KB", 1e3}, {"MB", 1e6}, {"GB", 1e9}, {"TB", 1e12}, {"B", 1}, {"", 1},
+	{"kB", 1e3}, {"MB", 1e6}, {"GB", 1e9}, {"TB", 1e12},
 }
 
-var errSize = errors.New("want a size, such as 400MB or 2GiB")
+var errSize = errors.New("want a size, such as 400MB or 1.5GiB")
 
 // Set implements [pflag.Value].
 func (s *Size) Set(value string) error {
-	for _, unit := range sizeUnits {
-		number, ok := strings.CutSuffix(value, unit.name)
-		if !ok {
-			continue
-		}
-		n, err := strconv.ParseUint(strings.TrimSpace(number), 10, 64)
-		high, bytes := bits.Mul64(n, unit.bytes)
-		if err != nil || high != 0 {
-			return errSize
-		}
-		*s = Size(bytes)
-		return nil
+	bytes, err := humanize.ParseBytes(value)
+	hasComma := strings.Contains(value, ",")                              // the library would read 1,5GiB as 15GiB
+	roundsToZero := bytes == 0 && strings.ContainsAny(value, "123456789") // 0 turns a limit or the history off
+	if err != nil || hasComma || roundsToZero {
+		return errSize
 	}
-	return errSize
+	*s = Size(bytes)
+	return nil
 }
 
 // String implements [pflag.Value]. It uses the largest unit that gives a whole number.
