@@ -262,7 +262,10 @@ func (c *Control) readSettled() ([]byte, error) {
 var errClosed = errors.New("access file: watcher is closed")
 
 // endsWithNewline reports whether the last line is complete.
-func endsWithNewline(data []byte) bool { return bytes.HasSuffix(textfile.Plain(data), []byte("\n")) }
+func endsWithNewline(data []byte) bool {
+	text, err := textfile.Decode(data)
+	return err == nil && bytes.HasSuffix(text, []byte("\n"))
+}
 
 // isOld reports whether the file has not been written for [oldAfter].
 func isOld(path workdir.File) bool {

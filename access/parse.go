@@ -59,7 +59,10 @@ func document(data []byte) (*yaml.Node, error) {
 	invalid := func(err string) error {
 		return &sema.InvalidError{Field: "access file", Value: err, Limit: "one YAML document; see docs/operating/access.md"}
 	}
-	data = textfile.Plain(data)
+	data, err := textfile.Decode(data)
+	if err != nil {
+		return nil, invalid(err.Error())
+	}
 	if err := textfile.Check(data); err != nil {
 		return nil, invalid(err.Error())
 	}

@@ -74,7 +74,11 @@ func readToken(path workdir.File) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("token file: %w", err)
 	}
-	token, err := ParseToken(strings.TrimSpace(string(textfile.Plain(data))))
+	text, err := textfile.Decode(data)
+	if err != nil {
+		return "", fmt.Errorf("token file %s: %w", secret.Hide(path.Name), err)
+	}
+	token, err := ParseToken(strings.TrimSpace(string(text)))
 	if err != nil {
 		return "", fmt.Errorf("token file %s: %w", secret.Hide(path.Name), err)
 	}

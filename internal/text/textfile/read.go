@@ -36,3 +36,16 @@ func ReadFile(path string) ([]byte, error) {
 	}
 	return data, err
 }
+
+// ReadText is [ReadFile] followed by [Decode].
+func ReadText(path string) ([]byte, error) {
+	data, err := ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	text, err := Decode(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return text, nil
+}

@@ -120,7 +120,7 @@ def _trusting(ca: Path, now: float) -> ssl.SSLContext:
     if "-----BEGIN TRUSTED CERTIFICATE-----" in text:  # OpenSSL reads this format only from a file
         return _new_context(cafile=ca)
 
-    pem = re.sub(r"\r\n?", "\n", text).encode("ascii", errors="ignore").decode()
+    pem = re.sub(r"\r\n?", "\n", text)
     pem = _MISSING_NEWLINE.sub("\\g<0>\n", pem)
     if "-----BEGIN " not in pem:
         raise ValueError("ca contains no PEM certificate")

@@ -22,13 +22,13 @@ import (
 
 // authority loads the CA that signs. With --with-ca, the copy in the output directory must already trust it.
 func (f *certFlags) authority() (*pki.Authority, error) {
-	certPEM, certErr := textfile.ReadFile(f.ca)
-	keyPEM, keyErr := textfile.ReadFile(f.caKey)
+	certPEM, certErr := textfile.ReadText(f.ca)
+	keyPEM, keyErr := textfile.ReadText(f.caKey)
 	if err := errors.Join(certErr, keyErr); err != nil {
 		return nil, err
 	}
-	bundle := pki.SeparateCertificates(textfile.Plain(certPEM))
-	authority, err := pki.LoadAuthority(pki.Pair{Cert: bundle, Key: textfile.Plain(keyPEM)})
+	bundle := pki.SeparateCertificates(certPEM)
+	authority, err := pki.LoadAuthority(pki.Pair{Cert: bundle, Key: keyPEM})
 	if err != nil {
 		return nil, fmt.Errorf("%s with %s: %w", f.ca, f.caKey, err)
 	}

@@ -33,7 +33,7 @@ func (f *certFlags) isCurrent(cmd *cobra.Command, r pki.Request) (bool, error) {
 	}
 	bundle, err := readCertificates(f.ca)
 	switch {
-	case errors.Is(err, textfile.ErrTooLarge):
+	case errors.Is(err, textfile.ErrTooLarge), errors.Is(err, textfile.ErrEncoding):
 		return false, err
 	case !unreadable(err) && !slices.ContainsFunc(bundle, issuedBy):
 		return false, exit.Usagef("%s was not issued by the CA in %s: use --force to overwrite it", path, f.ca)
@@ -58,12 +58,12 @@ func (f *certFlags) isCurrent(cmd *cobra.Command, r pki.Request) (bool, error) {
 }
 
 func loadKeyPair(cert, key string) (tls.Certificate, error) {
-	certPEM, certErr := textfile.ReadFile(cert)
-	keyPEM, keyErr := textfile.ReadFile(key)
+	certPEM, certErr := textfile.ReadText(cert)
+	keyPEM, keyErr := textfile.ReadText(key)
 	if err := errors.Join(certErr, keyErr); err != nil {
 		return tls.Certificate{}, err
 	}
-	return tls.X509KeyPair(textfile.Plain(certPEM), textfile.Plain(keyPEM))
+	return tls.X509KeyPair(certPEM, keyPEM)
 }
 
 // promotesToNode reports whether r would replace the certificate of a client or a gateway with that of a node.

@@ -41,11 +41,11 @@ a PEM file, and whether the cluster would accept it as a node certificate.`,
 }
 
 func readCertificates(path string) (certs []*x509.Certificate, err error) {
-	data, err := textfile.ReadFile(path)
+	data, err := textfile.ReadText(path)
 	if err != nil {
 		return nil, err
 	}
-	text := pki.SeparateCertificates(textfile.Plain(data))
+	text := pki.SeparateCertificates(data)
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "CERTIFICATE" {
 			continue

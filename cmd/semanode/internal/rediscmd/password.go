@@ -16,11 +16,11 @@ func readPassword(path string) (string, error) {
 	if path == "" {
 		return "", nil
 	}
-	data, err := textfile.ReadFile(path)
+	data, err := textfile.ReadText(path)
 	if err != nil {
 		return "", fmt.Errorf("cannot read the password file: %w", err)
 	}
-	password := strings.TrimSpace(string(textfile.Plain(data)))
+	password := strings.TrimSpace(string(data))
 	if password == "" || len(password) > redis.MaxPasswordBytes || strings.ContainsAny(password, "\r\n") {
 		return "", exit.Usagef("invalid password file %s: want one line of 1 to %d bytes", path, redis.MaxPasswordBytes)
 	}

@@ -84,7 +84,10 @@ func parseConfig(path string, data []byte, flags *pflag.FlagSet) ([]entry, error
 
 // parseYAML returns the top-level mapping, or nil if the file is empty.
 func parseYAML(path string, data []byte) (*yaml.Node, error) {
-	data = textfile.Plain(data)
+	data, err := textfile.Decode(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
 	if problem := (*textfile.Fault)(nil); errors.As(textfile.Check(data), &problem) {
 		return nil, fmt.Errorf("%s:%d: %s", path, problem.Line, problem.Why)
 	}
