@@ -191,7 +191,7 @@ func TestConfigValidateReportsAllErrors(t *testing.T) {
 	}{
 		{"no endpoints", client.Config{}, []string{"Endpoints"}},
 		{"valid endpoints", client.Config{Endpoints: []string{"n1:7400", "10.0.0.1:1", "[::1]:65535", "[fe80::1%eth0]:7362"}}, nil},
-		{"invalid endpoints", client.Config{Endpoints: []string{"n1/v1", ":7400", "n1:0", "n1:65536", "n1:http", "", "::1:1"}},
+		{"invalid endpoints", client.Config{Endpoints: []string{"n1/v1", "7400", "n1:0", "n1:65536", "n1:ssh", "", "::1:1"}},
 			[]string{"Endpoints[0]", "Endpoints[1]", "Endpoints[2]", "Endpoints[3]", "Endpoints[4]", "Endpoints[5]", "Endpoints[6]"}},
 		{"duplicate endpoint", client.Config{Endpoints: []string{"n1:7400", "n2:7400", "n1:7400"}}, []string{"Endpoints[2]"}},
 		{"negative durations", client.Config{Endpoints: []string{"n1:7400"}, TryTimeout: -1, BackoffBase: -1, BackoffMax: -2},

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"fmt"
 	"slices"
-	"strings"
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
@@ -13,26 +12,13 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/network/hostport"
 	"github.com/semanode/sema/internal/text/secret"
-	"github.com/semanode/sema/internal/wire"
 )
-
-// parseEndpoint returns the host:port for an element of [Config.Endpoints]. Unlike the CLI, it does not normalize an
-// address that has a port and no scheme, so the host is required.
-func parseEndpoint(text string) (addr string, ok bool) {
-	isURL := strings.Contains(text, "://")
-	hasPort := strings.Contains(text, ":") && !strings.HasSuffix(text, "]")
-	if hasPort && !isURL {
-		return text, wire.ValidAddr(text)
-	}
-	addr, err := hostport.Endpoint(text)
-	return addr, err == nil
-}
 
 // addresses returns the host:port of each endpoint. c must be valid.
 func (c Config) addresses() []string {
 	addrs := make([]string, len(c.Endpoints))
 	for i, text := range c.Endpoints {
-		addrs[i], _ = parseEndpoint(text)
+		addrs[i], _ = hostport.Endpoint(text)
 	}
 	return addrs
 }
@@ -44,12 +30,12 @@ func (c Config) validateEndpoints() (errs []error) {
 	schemeEnablesTLS := c.hasTLSScheme() && c.TLS == nil && c.Credentials == nil
 	seen := map[string]int{}
 	for i, text := range c.Endpoints {
-		addr, ok := parseEndpoint(text)
+		addr, err := hostport.Endpoint(text)
 		first, repeated := seen[addr]
 		var want string
 		switch {
-		case !ok:
-			want = "[scheme://]host[:port], with a port from 1 to 65535 and no path"
+		case err != nil:
+			want = "[scheme://]host[:port], with a port from 1 to 65535, an IPv6 address in brackets, and no path"
 		case repeated:
 			want = fmt.Sprintf("a unique address, but this one repeats Endpoints[%d]", first)
 		case schemeEnablesTLS && !hostport.Secure(text):

@@ -1,30 +1,27 @@
-"""Parses node addresses. It accepts every form that the `semanode` command accepts, and URLs of proxies."""
+"""Parses node addresses.
+
+The clients of all languages must agree on the results, and conformance/endpoints.json has their common test cases.
+"""
 
 from __future__ import annotations
 
 import re
-import socket
 from dataclasses import dataclass
 from ipaddress import ip_address
+from urllib.parse import urlsplit
 
 from semanode._errors import InvalidRequest
 
 DEFAULT_PORT = 7362
 
-_SCHEMES = {
-    "": None,
-    "dns": None,
-    "http": False,
-    "https": True,
-    "grpc": False,
-    "grpcs": True,
-    "tcp": False,
-    "tls": True,
-}
+_SCHEMES = {"": None, "http": False, "https": True, "grpcs": True, "tls": True}
 """Whether each scheme selects TLS."""
-_URL_PORTS = {"http": 80, "https": 443}
-_HOST_ALIASES = {"": "127.0.0.1", "localhost.": "localhost"}
-_INVALID_IN_HOST = re.compile(r"""[\s\\?#\[\]"'=,;*]""")
+_WEB_PORTS = {"http": 80, "https": 443}
+"""The default ports of two schemes, which are also the only port names."""
+_PORT_NAME = re.compile(r"([^/]*:)(https?)", re.IGNORECASE | re.ASCII)
+_NAME = re.compile(r"[\w.-]+", re.ASCII)
+_NUMERIC_SUFFIX = re.compile(r"(^|\.)\d+\.?$")
+"""Some resolvers read a name with this suffix as an IPv4 address."""
 _PATH = re.compile(r"[\w.~%+/-]*", re.ASCII)
 
 
@@ -67,60 +64,31 @@ def parse(text: str) -> Endpoint:
     if "@" in text:  # the message must not repeat a password
         raise InvalidRequest("an endpoint contains @: remove the user name and password, which nodes do not use")
     try:
-        scheme, rest = _split_scheme(text.strip())
-        authority, slash, path = rest.partition("/")
-        host, port = _split_port(authority)
-        if scheme not in _SCHEMES or not _is_valid_host(host) or not _PATH.fullmatch(path):
-            raise ValueError
-        number = _URL_PORTS.get(scheme, DEFAULT_PORT) if port is None else _port(port)
-    except (ValueError, OSError):
-        raise InvalidRequest(f"invalid endpoint {text!r}: use HOST, HOST:PORT or https://HOST:PORT/PATH") from None
-    return Endpoint(_normalize(host), number, _SCHEMES[scheme], (slash + path).rstrip("/"))
+        return _from_url(_to_url(text.strip()))
+    except ValueError:
+        syntax = "use HOST, HOST:PORT or https://HOST:PORT/PATH, with an IPv6 address in brackets"
+        raise InvalidRequest(f"invalid endpoint {text!r}: {syntax}") from None
 
 
-def _split_scheme(text: str) -> tuple[str, str]:
-    scheme, separator, rest = text.partition("://")
-    if not separator:
-        return "", text
-    return scheme.lower(), rest.removeprefix("/")
+def _to_url(text: str) -> str:
+    if named := _PORT_NAME.fullmatch(text):
+        text = f"{named[1]}{_WEB_PORTS[named[2].lower()]}"
+    return text if "://" in text else "//" + text
 
 
-def _split_port(authority: str) -> tuple[str, str | None]:
-    if bracketed := re.fullmatch(r"\[([^]]+)\](?::(.*))?", authority):
-        return bracketed[1], bracketed[2]
-    if authority.count(":") > 1:
-        return _split_ipv6(authority)
-    if ":" in authority:
-        host, _, port = authority.partition(":")
-        return host, port
-    if not authority or authority.isdecimal():
+def _from_url(text: str) -> Endpoint:
+    url = urlsplit(text)
+    host = url.hostname or "127.0.0.1"
+    port = _WEB_PORTS.get(url.scheme, DEFAULT_PORT) if url.port is None else url.port
+    # urlsplit ignores tabs, an empty port, and text around brackets.
+    authority = r"\[[^]]+\](:\d+)?" if ":" in host else r"[\w.-]+(:\d+)?|:\d+"
+    is_complete = re.fullmatch(authority, url.netloc) and not re.search(r"[\s?#]", text)
+    is_supported = url.scheme in _SCHEMES and _PATH.fullmatch(url.path)
+    if not is_complete or not is_supported or not _is_host(host) or port == 0:
         raise ValueError
-    return authority, None
+    return Endpoint(host, port, _SCHEMES[url.scheme], url.path.rstrip("/"))
 
 
-def _split_ipv6(authority: str) -> tuple[str, str | None]:
-    """Split an IPv6 address without brackets. Its last group is the port if it can hardly be anything else."""
-    host, _, last = authority.rpartition(":")
-    looks_like_port = not is_ip_address(authority) or re.fullmatch("[0-9]{4}", last) or "%" in host
-    if is_ip_address(host) and looks_like_port:
-        return host, last
-    return authority, None
-
-
-def _is_valid_host(host: str) -> bool:
-    if _INVALID_IN_HOST.search(host) or not host.isprintable():
-        return False
-    return ":" not in host or is_ip_address(host)
-
-
-def _normalize(host: str) -> str:
-    name, percent, zone = host.partition("%")
-    name = name.lower()
-    return _HOST_ALIASES.get(name, name) + percent + zone
-
-
-def _port(text: str) -> int:
-    number = int(text) if text.isdecimal() else socket.getservbyname(text.lower(), "tcp")
-    if not 0 < number < 65536:
-        raise ValueError
-    return number
+def _is_host(host: str) -> bool:
+    is_name = _NAME.fullmatch(host) is not None and not _NUMERIC_SUFFIX.search(host)
+    return is_name or is_ip_address(host)

@@ -78,13 +78,7 @@ def _variable(name: str) -> str | None:
 
 def _unquote(value: str) -> str:
     """Remove the spaces and quotes that remain when no shell reads a value, as with `docker run --env-file`."""
-    value = value.strip()
-    for quotes in ('""', "''", "“”", "‘’"):
-        inner = value[1:-1]
-        is_quoted = len(value) > 1 and value[0] + value[-1] == quotes
-        if is_quoted and set(inner).isdisjoint(quotes):
-            return inner.strip()
-    return value
+    return value.strip().strip("\"'").strip()
 
 
 def _path(path: Path | None) -> str | None:

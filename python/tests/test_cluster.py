@@ -22,7 +22,7 @@ import pytest
 from nodes import Nodes
 from scripted import ScriptedNode, error
 
-from semanode import Client, _credentials, _endpoint, _settings
+from semanode import Client, _credentials, _settings
 from semanode._backend import Attempt, Outcome, Request
 from semanode._errors import (
     Denied,
@@ -594,27 +594,6 @@ async def test_token_is_not_sent_without_tls(monkeypatch: pytest.MonkeyPatch) ->
         assert not node.requests
 
 
-@pytest.mark.parametrize(
-    ("text", "address", "tls"),
-    [
-        ("n1", "n1:7362", None),
-        ("N1:80", "n1:80", None),
-        (":1", "127.0.0.1:1", None),
-        ("http://n1", "n1:80", False),
-        ("https://proxy.example/locks/", "proxy.example:443/locks", True),
-        ("grpcs://n1", "n1:7362", True),
-        ("dns:///n1:1", "n1:1", None),
-        ("localhost.:1", "localhost:1", None),
-        ("[::1]", "[::1]:7362", None),
-        ("::1", "[::1]:7362", None),
-        ("::1:7363", "[::1]:7363", None),
-    ],
-)
-def test_endpoint_forms(text: str, address: str, tls: bool | None) -> None:
-    endpoint = _endpoint.parse(text)
-    assert (str(endpoint), endpoint.tls) == (address, tls)
-
-
 async def test_base_path_precedes_every_route() -> None:
     async with ScriptedNode(GRANTED) as node:
         backend = connect(f"http://{node.address}/locks/")
@@ -623,7 +602,7 @@ async def test_base_path_precedes_every_route() -> None:
         await backend.close()
 
 
-@pytest.mark.parametrize("value", ["a:1,b:2", " a:1 b:2 ", '"a:1, b:2"', "'a:1','b:2'", "“a:1,b:2”", "a:1,\r\nb:2,"])
+@pytest.mark.parametrize("value", ["a:1,b:2", " a:1 b:2 ", '"a:1, b:2"', "'a:1','b:2'", '"a:1","b:2"', "a:1,\r\nb:2,"])
 def test_endpoints_variable_is_read_as_the_cli_reads_it(value: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SEMANODE_ENDPOINTS", value)
     assert [str(endpoint) for endpoint in _settings.read().endpoints] == ["a:1", "b:2"]

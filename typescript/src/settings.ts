@@ -1,21 +1,13 @@
 // The connection settings of a client. Options take precedence over the variables of the semanode command.
 
 import { existsSync } from "node:fs";
-import { isIP } from "node:net";
 import { homedir } from "node:os";
 import { resolve } from "node:path";
+import { type Endpoint, parseEndpoint } from "./endpoint.js";
 import { InvalidRequestError, messageOf } from "./errors.js";
 import { readLimitedSync } from "./files.js";
 import { decodePem, type Pem, secureContext } from "./tls.js";
 import type { ClientOptions } from "./types.js";
-
-export interface Endpoint {
-  host: string;
-  port: number;
-  tls: boolean;
-  /** The prefix of all request paths, without a trailing slash. */
-  path: string;
-}
 
 /** Plain data. Paths are absolute, and `ca`, `cert` and `key` are paths or PEM text. */
 export interface Settings {
@@ -28,19 +20,7 @@ export interface Settings {
   tokenFile: string | undefined;
 }
 
-const DEFAULT_PORT = 7362;
-const URL_PORTS: Record<string, number> = { http: 80, https: 443 };
-const SCHEME_USES_TLS: Record<string, boolean> = {
-  http: false,
-  https: true,
-  grpc: false,
-  grpcs: true,
-  tcp: false,
-  tls: true,
-};
-const LOOPBACK = /^(localhost\.?|127(\.\d+){3}|::1)$/i;
-const ADDRESS =
-  /^(?:(https?|grpcs?|tcp|tls|dns):\/{2,3})?(\[[^\]]+\]|[^\s/:?#[\]"'=,;*\\]*)(?::(\d+))?(\/[\w.~%+/-]*)?$/i;
+const LOOPBACK = /^(localhost|127(\.\d+){3}|::1)$/i;
 
 export function readSettings(options: ClientOptions): Settings {
   const addresses = readAddresses(options);
@@ -69,7 +49,10 @@ function readAddresses(options: ClientOptions): string[] {
   if (!Array.isArray(addresses) || addresses.length === 0) {
     throw new InvalidRequestError("endpoints must contain the address of at least one node");
   }
-  return [...new Set<string>(addresses)];
+  if (addresses.some((address) => typeof address !== "string")) {
+    throw new InvalidRequestError("endpoints must be strings");
+  }
+  return [...new Set(addresses.map(unquote))];
 }
 
 function readTls(options: ClientOptions, addresses: string[]): Pem & Pick<Settings, "serverName"> {
@@ -94,35 +77,6 @@ function readToken(options: ClientOptions): Pick<Settings, "token" | "tokenFile"
   if (tokenFile) return { token: undefined, tokenFile: absolute(tokenFile) };
   const token = explicit ? options.token : variable("AUTH_TOKEN");
   return { token: token ? checkToken(token) : undefined, tokenFile: undefined };
-}
-
-/** Parses [SCHEME://]HOST[:PORT][/PATH]. An empty host means this machine. */
-function parseEndpoint(address: unknown, tlsByDefault: boolean): Endpoint {
-  const text = unquote(String(address));
-  if (text.includes("@")) {
-    throw new InvalidRequestError("an endpoint contains @: remove the user name and password, which nodes do not use");
-  }
-  const bracketed = isIP(text) === 6 ? `[${text}]` : text;
-  const [match, given = "", name = "", digits, path = ""] = ADDRESS.exec(bracketed) ?? [];
-  const scheme = given.toLowerCase();
-  const port = digits ? Number(digits) : (URL_PORTS[scheme] ?? DEFAULT_PORT);
-  const validHost = name === "" ? digits !== undefined : isValidHost(name);
-  const validPort = port >= 1 && port <= 65535;
-  if (typeof address !== "string" || !match || !validHost || !validPort) {
-    throw new InvalidRequestError(`invalid endpoint "${text}": use HOST, HOST:PORT or https://HOST:PORT/PATH`);
-  }
-  const host = withoutBrackets(name) || "127.0.0.1";
-  const tls = SCHEME_USES_TLS[scheme] ?? tlsByDefault;
-  return { host, port, tls, path: path.replace(/\/+$/, "") };
-}
-
-function isValidHost(name: string): boolean {
-  if (name.startsWith("[")) return isIP(withoutBrackets(name)) !== 0;
-  return !/^\d+$/.test(name);
-}
-
-function withoutBrackets(name: string): string {
-  return name.replace(/^\[|\]$/g, "");
 }
 
 /** Reads the files once, so that a mistake fails the constructor instead of every request. */
@@ -155,9 +109,9 @@ export function isPem(source: string): boolean {
   return source.includes("-----BEGIN ");
 }
 
-/** Returns the token in a file, which may be UTF-8 or UTF-16, with or without a byte order mark. */
+/** Returns the token in a file, which may be UTF-8 or UTF-16. */
 export function decodeToken(data: Buffer): string {
-  return checkToken(data.toString("latin1").replace(/^(\xef\xbb\xbf|\xff\xfe|\xfe\xff)|\0/g, ""));
+  return checkToken(decodePem(data));
 }
 
 function checkToken(token: unknown): string {
@@ -184,5 +138,5 @@ function variable(name: string): string | undefined {
 
 /** Removes the spaces and quotes that remain when no shell reads a value, as with `docker run --env-file`. */
 function unquote(value: string): string {
-  return value.replace(/^\s*["'“‘]([^"'“”‘’]*)["'”’]\s*$/, "$1").trim();
+  return value.replace(/^[\s"']+|[\s"']+$/g, "");
 }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,18 +11,13 @@ import { mockNode } from "./mock.js";
 
 const token = (letter) => `sema_${letter.repeat(48)}`;
 
-test("endpoints accept the forms of the command line", () => {
-  for (const [address, host, port, tls = false, path = ""] of [
-    ["n1", "n1", 7362],
-    [":9", "127.0.0.1", 9],
-    ["::1", "::1", 7362],
-    ["[::1]:9", "::1", 9],
-    ["http://n1", "n1", 80],
-    ["HTTPS://n1/locks/", "n1", 443, true, "/locks"],
-    ["grpcs://n1", "n1", 7362, true],
-    ["dns:///n1:9", "n1", 9],
-  ]) {
-    assert.deepEqual(readSettings({ endpoints: [address] }).endpoints, [{ host, port, tls, path }], address);
+test("endpoints are read as in the other clients", () => {
+  const cases = JSON.parse(readFileSync(new URL("../../conformance/endpoints.json", import.meta.url), "utf8"));
+  for (const { text, ...expected } of cases.valid) {
+    assert.deepEqual(readSettings({ endpoints: [text] }).endpoints, [expected], text);
+  }
+  for (const text of cases.invalid) {
+    assert.throws(() => readSettings({ endpoints: [text] }), InvalidRequestError, text);
   }
 });
 
@@ -64,6 +59,7 @@ test("invalid settings are rejected without repeating a secret", () => {
     { token: "secret" },
     { tokenFile: "secret" },
     { endpoints: "n1.invalid", token: token("a") },
+    { endpoints: "localhost.", token: token("a") },
     { ca: "missing.pem" },
     { ca: Buffer.from("secret") },
     { key: "key.pem" },

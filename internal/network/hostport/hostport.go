@@ -1,5 +1,4 @@
-// Package hostport parses addresses leniently: it also accepts named ports, IPv6 addresses without
-// brackets, and URLs. Addresses that [net.Dial] accepts are not changed.
+// Package hostport parses addresses: HOST:PORT, in which the port may be a name, and URLs without a path.
 package hostport
 
 import (
@@ -7,28 +6,13 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"net/url"
 	"strconv"
 	"strings"
 	"unicode"
 )
 
-// defaultHost is used to dial an address without a host.
-const defaultHost = "127.0.0.1"
-
-var errMissingPort = errors.New("missing port")
-
-// Dial parses an address to connect to. ":7362" means a port of this machine.
-func Dial(text string) (string, error) {
-	a, err := parse(text)
-	switch {
-	case err != nil:
-		return "", err
-	case a.host == "":
-		a.host = defaultHost
-		a.text = ""
-	}
-	return a.remote()
-}
+var errMalformed = errors.New("malformed address: use HOST:PORT, with an IPv6 address in brackets")
 
 // Remote parses an address that other machines connect to, which must include a host.
 func Remote(text string) (string, error) {
@@ -51,7 +35,6 @@ func Listen(text string) (string, error) {
 	}
 	if a.host == "*" {
 		a.host = ""
-		a.text = ""
 	}
 	return a.String(), nil
 }
@@ -59,14 +42,11 @@ func Listen(text string) (string, error) {
 // Host returns the host of an address, with or without a port, as it appears in certificates: an IP
 // address without a zone, or a name in lower case without a dot at its end.
 func Host(text string) string {
-	text = strings.TrimSpace(text)
-	host := strings.Trim(withoutScheme(text), "[]")
-	if ip, err := netip.ParseAddr(host); err == nil {
-		return ip.WithZone("").String()
-	}
+	host, _ := withoutScheme(text)
 	if a, err := parse(text); err == nil {
 		host = a.host
 	}
+	host = strings.Trim(host, "[]")
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return ip.WithZone("").String()
 	}
@@ -83,37 +63,51 @@ func Loopback(host string) bool {
 }
 
 // schemes are the URL schemes that are accepted, and whether each means TLS.
-var schemes = map[string]bool{"http": false, "https": true, "grpc": false, "grpcs": true, "tcp": false, "tls": true, "dns": false}
+var schemes = map[string]bool{"http": false, "https": true, "grpcs": true, "tls": true}
 
 // Secure reports whether an address was written as a URL whose scheme means TLS.
-func Secure(text string) bool { return schemes[schemeOf(text)] }
-
-// schemeOf returns the scheme of a URL in lower case, or "" if text has none.
-func schemeOf(text string) string {
-	scheme, _, found := strings.Cut(strings.TrimSpace(text), "://")
-	if !found {
-		return ""
-	}
-	return strings.ToLower(scheme)
+func Secure(text string) bool {
+	scheme, _, isURL := strings.Cut(strings.TrimSpace(text), "://")
+	return isURL && schemes[strings.ToLower(scheme)]
 }
 
-func withoutScheme(text string) string {
-	scheme, rest, found := strings.Cut(text, "://")
-	if _, known := schemes[strings.ToLower(scheme)]; !found || !known {
-		return text
+// parseURL parses [SCHEME://]HOST[:PORT]. Its errors do not quote the text, which may contain a password.
+func parseURL(text string) (*url.URL, error) {
+	if strings.Contains(text, "@") {
+		return nil, errors.New("a host cannot contain @")
 	}
-	return strings.TrimSuffix(strings.TrimPrefix(rest, "/"), "/") // gRPC's dns:///host:port has three slashes
+	if !strings.Contains(text, "://") {
+		text = "//" + text
+	}
+	u, err := url.Parse(strings.ReplaceAll(text, "%", "%25")) // an IPv6 zone is written without escapes
+	if err != nil || strings.ContainsAny(text, "?#") {
+		return nil, errMalformed
+	}
+	if _, known := schemes[u.Scheme]; !known && u.Scheme != "" {
+		return nil, errors.New("unknown scheme: use http, https, grpcs, tls or none")
+	}
+	if strings.Trim(u.Path, "/") != "" {
+		return nil, errors.New("an endpoint cannot have a path")
+	}
+	return u, nil
 }
 
-// address is a parsed address. text is the original text, or empty if it had to be changed.
-type address struct{ text, host, port string }
-
-func (a address) String() string {
-	if a.text != "" {
-		return a.text
+// withoutScheme returns the HOST[:PORT] of an address. With an error, it returns the whole text.
+func withoutScheme(text string) (string, error) {
+	text = strings.TrimSpace(text)
+	if !strings.Contains(text, "://") {
+		return text, nil
 	}
-	return net.JoinHostPort(a.host, a.port)
+	u, err := parseURL(text)
+	if err != nil {
+		return text, err
+	}
+	return u.Host, nil
 }
+
+type address struct{ host, port string }
+
+func (a address) String() string { return net.JoinHostPort(a.host, a.port) }
 
 func (a address) remote() (string, error) {
 	if n, _ := strconv.Atoi(a.port); n == 0 {
@@ -126,18 +120,12 @@ func (a address) remote() (string, error) {
 }
 
 func parse(text string) (a address, err error) {
-	text = strings.TrimSpace(text)
-	plain := withoutScheme(text)
-	if a.host, a.port, err = net.SplitHostPort(plain); err == nil && plain == text && isNumber(a.port) {
-		a.text = text
-	} else if err != nil {
-		if a.host, a.port, err = withoutBrackets(plain); err != nil {
-			return a, err
-		}
+	plain, err := withoutScheme(text)
+	if err != nil {
+		return a, err
 	}
-	if strings.EqualFold(a.host, "localhost.") { // it is not in /etc/hosts, and DNS could return any address
-		a.host = "localhost"
-		a.text = ""
+	if a.host, a.port, err = net.SplitHostPort(plain); err != nil {
+		return a, splitError(plain)
 	}
 	if strings.Contains(a.host, "@") { // it may follow a password, which must not be shown
 		return a, errors.New("a host cannot contain @")
@@ -169,26 +157,13 @@ func isNumber(port string) bool {
 	return err == nil
 }
 
-// withoutBrackets splits an IPv6 address with a port but without brackets, unless it may be an
-// address without a port. If the last group has four digits, it is taken for the port, because a
-// port is required.
-func withoutBrackets(addr string) (host, port string, err error) {
-	host, port = addr, ""
-	if at := strings.LastIndexByte(addr, ':'); at >= 0 {
-		host, port = addr[:at], addr[at+1:]
-	}
-	_, split := netip.ParseAddr(host)
-	_, whole := netip.ParseAddr(addr)
-	fourDigitPort := len(port) == 4 && isNumber(port)
+// splitError returns the error for an address that [net.SplitHostPort] rejects.
+func splitError(addr string) error {
 	switch {
-	case port != "" && split == nil && (whole != nil || fourDigitPort || strings.Contains(host, "%")):
-		return host, port, nil
-	case whole == nil && strings.Contains(addr, ":"):
-		return "", "", fmt.Errorf("an IPv6 address needs brackets and a port: [%s]:PORT", addr)
-	case strings.Count(addr, ":") > 1 && !strings.HasSuffix(addr, "]"):
-		return "", "", errors.New("malformed address")
+	case strings.Contains(addr, ":") && !strings.HasSuffix(addr, "]"):
+		return errMalformed
 	case isNumber(addr):
-		return "", "", fmt.Errorf("missing host: use HOST:%s", addr)
+		return fmt.Errorf("missing host: use HOST:%s", addr)
 	}
-	return "", "", fmt.Errorf("%w: use %s:PORT", errMissingPort, addr)
+	return fmt.Errorf("missing port: use %s:PORT", addr)
 }

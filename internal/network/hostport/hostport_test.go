@@ -7,55 +7,52 @@ import (
 	"github.com/semanode/sema/internal/network/hostport"
 )
 
-// Each case has the expected results of Dial, Listen and Remote. A result that starts with "!" is the
+// Each case has the expected results of Listen and Remote. A result that starts with "!" is the
 // expected error.
 func TestAddresses(t *testing.T) {
-	for _, tc := range []struct{ text, dial, listen, remote string }{
-		{"10.0.0.1:7362", "10.0.0.1:7362", "10.0.0.1:7362", "10.0.0.1:7362"},
-		{" 10.0.0.1:7362\n", "10.0.0.1:7362", "10.0.0.1:7362", "10.0.0.1:7362"},
-		{"[::1]:7362", "[::1]:7362", "[::1]:7362", "[::1]:7362"},
-		{"::1:7362", "[::1]:7362", "[::1]:7362", "[::1]:7362"},
-		{"2001:db8::1:7362", "[2001:db8::1]:7362", "[2001:db8::1]:7362", "[2001:db8::1]:7362"},
-		{"1:2:3:4:5:6:7:8:90", "[1:2:3:4:5:6:7:8]:90", "[1:2:3:4:5:6:7:8]:90", "[1:2:3:4:5:6:7:8]:90"},
-		{"::1:65535", "[::1]:65535", "[::1]:65535", "[::1]:65535"},
-		{"::1", "!brackets and a port: [::1]:PORT", "!brackets", "!brackets"},
-		{"2001:db8::a:12", "!brackets", "!brackets", "!brackets"},
-		{"[::1]", "!missing port", "!missing port", "!missing port"},
-		{"[fe80::1%eth0]:7362", "[fe80::1%eth0]:7362", "[fe80::1%eth0]:7362", "[fe80::1%eth0]:7362"},
-		{"fe80::1%eth0:7362", "[fe80::1%eth0]:7362", "[fe80::1%eth0]:7362", "[fe80::1%eth0]:7362"},
-		{"n1.example.com:7362", "n1.example.com:7362", "n1.example.com:7362", "n1.example.com:7362"},
-		{"N1.Example.com.:7362", "N1.Example.com.:7362", "N1.Example.com.:7362", "N1.Example.com.:7362"},
-		{"LocalHost.:7362", "localhost:7362", "localhost:7362", "localhost:7362"},
-		{"n1.example.com", "!n1.example.com:PORT", "!missing port", "!missing port"},
-		{"7362", "!HOST:7362", "!HOST:7362", "!HOST:7362"},
-		{":7362", "127.0.0.1:7362", ":7362", "!missing host"},
-		{"*:7362", "!host *", ":7362", "!host *"},
-		{"0.0.0.0:0", "!port 0", "0.0.0.0:0", "!port 0"},
-		{"n1:http", "n1:80", "n1:80", "n1:80"},
-		{"n1:HTTPS", "n1:443", "n1:443", "n1:443"},
-		{"n1:no-such-port", "!unknown port name", "!unknown port", "!unknown port"},
-		{"n1:65536", "!invalid port", "!invalid port", "!invalid port"},
-		{"n1:-1", "!invalid port", "!invalid port", "!invalid port"},
-		{"n1:", "!invalid port", "!invalid port", "!invalid port"},
-		{"http://n1:7362", "n1:7362", "n1:7362", "n1:7362"},
-		{"https://n1:7362/", "n1:7362", "n1:7362", "n1:7362"},
-		{"TCP://10.0.0.1:7362", "10.0.0.1:7362", "10.0.0.1:7362", "10.0.0.1:7362"},
-		{"dns:///n1:7362", "n1:7362", "n1:7362", "n1:7362"},
-		{"http://[::1]:7362", "[::1]:7362", "[::1]:7362", "[::1]:7362"},
-		{"http://n1", "!missing port", "!missing port", "!missing port"},
-		{"http://n1:7362/v1", "!unknown port", "!unknown port", "!unknown port"},
-		{"http://me@n1:7362", "!cannot contain @", "!cannot contain @", "!cannot contain @"},
-		{"unix:///run/x", "!", "!", "!"},
-		{"a b:7362", "!invalid host", "!invalid host", "!invalid host"},
-		{`"n1":7362`, "!invalid host", "!invalid host", "!invalid host"},
-		{"[n1:x]:7362", "!invalid IP address", "!invalid IP address", "!invalid IP address"},
-		{"", "!missing port", "!missing port", "!missing port"},
+	for _, tc := range []struct{ text, listen, remote string }{
+		{"10.0.0.1:7362", "10.0.0.1:7362", "10.0.0.1:7362"},
+		{" 10.0.0.1:7362\n", "10.0.0.1:7362", "10.0.0.1:7362"},
+		{"[::1]:7362", "[::1]:7362", "[::1]:7362"},
+		{"::1:7362", "!in brackets", "!in brackets"},
+		{"http://::1:7362", "!in brackets", "!in brackets"},
+		{"::1", "!in brackets", "!in brackets"},
+		{"[::1]", "!missing port", "!missing port"},
+		{"[fe80::1%eth0]:7362", "[fe80::1%eth0]:7362", "[fe80::1%eth0]:7362"},
+		{"http://[fe80::1%eth0]:7362", "[fe80::1%eth0]:7362", "[fe80::1%eth0]:7362"},
+		{"n1.example.com:7362", "n1.example.com:7362", "n1.example.com:7362"},
+		{"N1.Example.com.:7362", "N1.Example.com.:7362", "N1.Example.com.:7362"},
+		{"LocalHost.:7362", "LocalHost.:7362", "LocalHost.:7362"},
+		{"n1.example.com", "!missing port", "!missing port"},
+		{"7362", "!HOST:7362", "!HOST:7362"},
+		{":7362", ":7362", "!missing host"},
+		{"*:7362", ":7362", "!host *"},
+		{"0.0.0.0:0", "0.0.0.0:0", "!port 0"},
+		{"n1:http", "n1:80", "n1:80"},
+		{"n1:HTTPS", "n1:443", "n1:443"},
+		{"n1:no-such-port", "!unknown port", "!unknown port"},
+		{"n1:65536", "!invalid port", "!invalid port"},
+		{"n1:-1", "!invalid port", "!invalid port"},
+		{"n1:", "!invalid port", "!invalid port"},
+		{"http://n1:7362", "n1:7362", "n1:7362"},
+		{"https://n1:7362/", "n1:7362", "n1:7362"},
+		{"TCP://10.0.0.1:7362", "!unknown scheme", "!unknown scheme"},
+		{"dns:///n1:7362", "!unknown scheme", "!unknown scheme"},
+		{"http://[::1]:7362", "[::1]:7362", "[::1]:7362"},
+		{"http://n1", "!missing port", "!missing port"},
+		{"http://n1:7362/v1", "!path", "!path"},
+		{"http://me@n1:7362", "!cannot contain @", "!cannot contain @"},
+		{"unix:///run/x", "!", "!"},
+		{"a b:7362", "!invalid host", "!invalid host"},
+		{`"n1":7362`, "!invalid host", "!invalid host"},
+		{"[n1:x]:7362", "!invalid IP address", "!invalid IP address"},
+		{"", "!missing port", "!missing port"},
 	} {
 		for _, as := range []struct {
 			name string
 			read func(string) (string, error)
 			want string
-		}{{"Dial", hostport.Dial, tc.dial}, {"Listen", hostport.Listen, tc.listen}, {"Remote", hostport.Remote, tc.remote}} {
+		}{{"Listen", hostport.Listen, tc.listen}, {"Remote", hostport.Remote, tc.remote}} {
 			got, err := as.read(tc.text)
 			if why, refused := strings.CutPrefix(as.want, "!"); refused {
 				if err == nil || !strings.Contains(err.Error(), why) {
@@ -86,23 +83,6 @@ func TestLoopback(t *testing.T) {
 		"localhost": true, "LocalHost": true, "localhost.": false, "0.0.0.0": false, "n1": false, "": false, "localhost.example.com": false} {
 		if got := hostport.Loopback(host); got != want {
 			t.Errorf("Loopback(%q) is %v", host, got)
-		}
-	}
-}
-
-func TestEndpoint(t *testing.T) {
-	for text, want := range map[string]string{
-		"n1": "n1:7362", " n1:1 ": "n1:1", ":1": "127.0.0.1:1", "[::1]": "[::1]:7362", "https": "https:7362", "localhost.": "localhost:7362",
-		"http://n1": "n1:80", "HTTPS://n1/": "n1:443", "https://[::1]": "[::1]:443", "https://n1:1": "n1:1",
-		"grpc://n1": "n1:7362", "grpcs://n1": "n1:7362", "tls://n1": "n1:7362", "tcp://n1": "n1:7362", "dns:///n1": "n1:7362",
-		"10.0.0.1": "10.0.0.1:7362", "[fe80::1%eth0]": "[fe80::1%eth0]:7362",
-		// These are errors.
-		"$HOST": "", "https://${HOST}": "", "73620": "", "10.0.0.1.7362": "",
-		"": "", "https://": "", "7362": "", "n1:": "", "n1:0": "", "::1": "", "*": "", "ftp://n1": "", "https:/n1": "",
-		"https://n1/sema": "", "https://n1:1/sema": "", "https://n1?a": "", "https://me@n1": "", "http://https://n1": "",
-	} {
-		if got, err := hostport.Endpoint(text); got != want || (err != nil) != (want == "") {
-			t.Errorf("Endpoint(%q) is %q, %v; want %q", text, got, err, want)
 		}
 	}
 }

@@ -14,18 +14,10 @@ import (
 	"github.com/semanode/sema/internal/text/secret"
 )
 
-// Unquote removes the spaces and quotes around value.
+// Unquote removes the spaces and ASCII quotes around value.
 func Unquote(value string) string {
-	value = strings.TrimSpace(value)
-	for _, quotes := range []string{`""`, "''", "“”", "‘’"} {
-		pair := []rune(quotes)
-		inner, first := strings.CutPrefix(value, string(pair[0]))
-		inner, last := strings.CutSuffix(inner, string(pair[1]))
-		if first && last && !strings.ContainsAny(inner, quotes) {
-			return strings.TrimSpace(inner)
-		}
-	}
-	return value
+	value = strings.Trim(strings.TrimSpace(value), `"'`)
+	return strings.TrimSpace(value)
 }
 
 // SplitList splits a list at commas and spaces, and unquotes its items. It keeps the empty item between two commas.
@@ -51,7 +43,7 @@ var systemdSpecifier = regexp.MustCompile(`^%[a-zA-Z](/|$)`)
 func ExpandPath(text string, env func(string) string) (string, error) {
 	path := strings.TrimSpace(text)
 	switch {
-	case Unquote(path) == "":
+	case Unquote(path) == "" && len(path) != 1: // a single quote character is the start of a truncated value
 		return "", nil
 	case strings.ContainsFunc(path, unicode.IsControl):
 		return "", errors.New("the path contains a newline or another control character")

@@ -1,7 +1,7 @@
 import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
 import { monotonic } from "../clock.js";
-import type { Endpoint } from "../settings.js";
+import type { Endpoint } from "../endpoint.js";
 import { Latency } from "./latency.js";
 import { Pool } from "./pool.js";
 import { awaitAtMost } from "./sync.js";

@@ -35,6 +35,7 @@ func TestReadPathExpandsOrRejectsShellSyntax(t *testing.T) {
 		{`"/volume`, "!quotes"},
 		{`/volume'`, "!quotes"},
 		{`""`, ""},
+		{`"`, "!quotes"},
 		{"/volume ", "/volume"},
 		{"\t/volume\r\n", "/volume"},
 		{"/with space/x", "/with space/x"},

@@ -1,25 +1,33 @@
 package io.github.semanode;
 
 import java.net.InetAddress;
+import java.net.MalformedURLException;
+import java.net.URL;
 import java.util.Locale;
-import java.util.Objects;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
-import org.jspecify.annotations.Nullable;
 
 /**
  * The address of a node or of a load balancer.
+ *
+ * <p>The clients of all languages must parse it in the same way, and conformance/endpoints.json has their test cases.
  *
  * @param host a name, or an IP address without brackets
  */
 record Endpoint(String host, int port, boolean tls) {
     private static final int DEFAULT_PORT = 7362;
     private static final int MAX_PORT = 65_535;
-    private static final String SYNTAX = "use HOST, HOST:PORT or https://HOST:PORT";
+    private static final String SYNTAX = "use HOST, HOST:PORT or https://HOST:PORT, with an IPv6 address in brackets";
 
-    private static final Pattern URL = Pattern.compile("(?i)(?:(?<scheme>https?|grpcs?|tcp|tls|dns):/{2,3})?"
-            + "(?:\\[(?<ip>[^\\]]+)]|(?<name>[\\w.-]*))(?::(?<port>\\d{1,5}))?(?<path>/[^:]*)?");
-    private static final Pattern NAME = Pattern.compile("[\\w.-]*[a-zA-Z_][\\w.-]*");
+    private static final Pattern SCHEME = Pattern.compile("(?i)^(https?|grpcs|tls)://");
+    private static final Pattern PORT_NAME = Pattern.compile("(?i)([^/]*:)(https?)");
+    /** A query, a fragment, and an empty or signed port, which URL would accept. */
+    private static final Pattern UNSUPPORTED = Pattern.compile("[?#]|:([/+-]|$)");
+
+    private static final Pattern NAME = Pattern.compile("[\\w.-]+");
+    /** Some resolvers read a name with this suffix as an IPv4 address. */
+    private static final Pattern NUMERIC_SUFFIX = Pattern.compile("(^|\\.)\\d+\\.?$");
+
     private static final int MAX_NAME_LENGTH = 254;
 
     /**
@@ -33,27 +41,22 @@ record Endpoint(String host, int port, boolean tls) {
             throw new InvalidRequestException(
                     "an endpoint contains @: remove the user name and password, which nodes do not use");
         }
-        if (IpAddresses.parse(text) != null) {
-            return new Endpoint(text, DEFAULT_PORT, tlsByDefault);
-        }
-        Matcher url = URL.matcher(text);
-        if (!url.matches()) {
-            throw invalid(text, SYNTAX);
-        }
-        String path = Objects.requireNonNullElse(url.group("path"), "");
-        if (!path.replace("/", "").isEmpty()) {
+        Matcher prefix = SCHEME.matcher(text);
+        String scheme = prefix.find() ? prefix.group(1).toLowerCase(Locale.ROOT) : "";
+        URL url = toUrl(text);
+        if (!url.getPath().replace("/", "").isEmpty()) {
             throw invalid(text, "remove the path, because this client uses gRPC, which has no base path");
         }
-        String scheme = Objects.requireNonNullElse(url.group("scheme"), "").toLowerCase(Locale.ROOT);
-        int port = url.group("port") == null ? defaultPort(scheme) : Integer.parseInt(url.group("port"));
+        int port = url.getPort() < 0 ? defaultPort(scheme) : url.getPort();
         if (port < 1 || port > MAX_PORT) {
             throw invalid(text, "the port must be 1 to " + MAX_PORT);
         }
-        String host = validHost(url);
-        if (host == null) {
+        String host = url.getHost().replaceAll("^\\[|]$", "");
+        if (!isHost(host)) {
             throw invalid(text, SYNTAX);
         }
-        return new Endpoint(host, port, usesTls(scheme, tlsByDefault));
+        boolean tls = scheme.isEmpty() ? tlsByDefault : !scheme.equals("http");
+        return new Endpoint(host, port, tls);
     }
 
     /** Returns HOST:PORT, as nodes report their leader. */
@@ -66,20 +69,29 @@ record Endpoint(String host, int port, boolean tls) {
         return ip == null ? host.equalsIgnoreCase("localhost") : ip.isLoopbackAddress();
     }
 
-    private static @Nullable String validHost(Matcher url) {
-        String ip = url.group("ip");
-        if (ip != null) {
-            return IpAddresses.parse(ip) == null ? null : ip;
+    /** Returns the address with the scheme http. Unlike URL, URI rejects host names with underscores. */
+    private static URL toUrl(String text) {
+        String rest = SCHEME.matcher(withPortNumber(text)).replaceFirst("");
+        if (UNSUPPORTED.matcher(rest).find()) {
+            throw invalid(text, SYNTAX);
         }
-        String name = url.group("name");
-        if (name.isEmpty()) {
-            return url.group("port") == null ? null : "127.0.0.1";
+        try {
+            return new URL("http://" + rest.replaceFirst("^:", "127.0.0.1:"));
+        } catch (MalformedURLException e) {
+            throw invalid(text, SYNTAX);
         }
-        if (name.equalsIgnoreCase("localhost.")) {
-            return "localhost"; // /etc/hosts lacks the form with the dot, and DNS could return any address
-        }
-        boolean isName = name.length() <= MAX_NAME_LENGTH && NAME.matcher(name).matches();
-        return isName || IpAddresses.parse(name) != null ? name : null;
+    }
+
+    private static String withPortNumber(String text) {
+        Matcher named = PORT_NAME.matcher(text);
+        return named.matches() ? named.group(1) + defaultPort(named.group(2).toLowerCase(Locale.ROOT)) : text;
+    }
+
+    private static boolean isHost(String host) {
+        boolean isName = host.length() <= MAX_NAME_LENGTH
+                && NAME.matcher(host).matches()
+                && !NUMERIC_SUFFIX.matcher(host).find();
+        return isName || IpAddresses.parse(host) != null;
     }
 
     private static int defaultPort(String scheme) {
@@ -87,14 +99,6 @@ record Endpoint(String host, int port, boolean tls) {
             case "http" -> 80;
             case "https" -> 443;
             default -> DEFAULT_PORT;
-        };
-    }
-
-    private static boolean usesTls(String scheme, boolean byDefault) {
-        return switch (scheme) {
-            case "https", "grpcs", "tls" -> true;
-            case "http", "grpc", "tcp" -> false;
-            default -> byDefault;
         };
     }
 

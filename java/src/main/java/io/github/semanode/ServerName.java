@@ -21,6 +21,10 @@ record ServerName(String host) {
     /** Parses the setting, and ignores its port, if any. */
     static ServerName parse(String text) {
         Secrets.reject("serverName", text);
+        InetAddress ip = IpAddresses.parse(text.strip());
+        if (ip != null) {
+            return new ServerName(ip.getHostAddress());
+        }
         try {
             return of(Endpoint.parse(text.strip(), true));
         } catch (InvalidRequestException e) {

@@ -12,12 +12,11 @@ import org.jspecify.annotations.Nullable;
 record Variables(Function<String, @Nullable String> environment) {
     static final Variables NONE = new Variables(name -> null);
 
-    private static final Pattern QUOTED =
-            Pattern.compile("^[\"'\u201c\u2018]([^\"'\u201c\u201d\u2018\u2019]*)[\"'\u201d\u2019]$");
+    private static final Pattern OUTER_QUOTES = Pattern.compile("^[\"']+|[\"']+$");
 
     /** Removes the spaces and quotes that remain when no shell reads a value, as with "docker run --env-file". */
     static String unquote(String value) {
-        return QUOTED.matcher(value.strip()).replaceFirst("$1").strip();
+        return OUTER_QUOTES.matcher(value.strip()).replaceAll("").strip();
     }
 
     @Nullable

@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 
+import com.google.gson.Gson;
 import java.nio.charset.Charset;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -39,24 +40,33 @@ class SettingsTest {
         };
     }
 
+    private record ValidEndpoint(String text, String host, int port, boolean tls, String path) {}
+
+    private record EndpointCases(List<ValidEndpoint> valid, List<String> invalid) {}
+
+    @Test
+    void readsEndpointsAsTheOtherClientsDo() throws Exception {
+        String json = Files.readString(Path.of("../conformance/endpoints.json"));
+        EndpointCases cases = new Gson().fromJson(json, EndpointCases.class);
+        assertThat(cases.valid()).isNotEmpty().allSatisfy(valid -> {
+            builder.endpoints(valid.text());
+            if (valid.path().isEmpty()) {
+                Endpoint expected = new Endpoint(valid.host(), valid.port(), valid.tls());
+                assertThat(settings().endpoints()).containsExactly(expected);
+            } else {
+                assertInvalid("remove the path");
+            }
+        });
+        assertThat(cases.invalid()).isNotEmpty().allSatisfy(text -> {
+            builder.endpoints(text);
+            assertInvalid("endpoint");
+        });
+    }
+
     @ParameterizedTest
-    @CsvSource(delimiter = '|', textBlock = """
-            n1                       | n1           | 7362 | false
-            sema_node_1:1            | sema_node_1  | 1    | false
-            :7000                    | 127.0.0.1    | 7000 | false
-            localhost.               | localhost    | 7362 | false
-            10.0.0.1                 | 10.0.0.1     | 7362 | false
-            ::1                      | ::1          | 7362 | false
-            [fe80::1%br-0]:7000      | fe80::1%br-0 | 7000 | false
-            http://n1/               | n1           | 80   | false
-            HTTPS://n1               | n1           | 443  | true
-            grpcs://n1               | n1           | 7362 | true
-            dns:///n1.example.:65535 | n1.example.  | 65535| false
-            "n1:7000"                | n1           | 7000 | false
-            """)
-    void parsesEndpoint(String text, String host, int port, boolean tls) {
-        builder.endpoints(text);
-        assertThat(settings().endpoints()).containsExactly(new Endpoint(host, port, tls));
+    @ValueSource(strings = {"::1", "[::1]", "[::1]:7362"})
+    void serverNameNeedsNoBrackets(String text) {
+        assertThat(ServerName.parse(text)).isEqualTo(new ServerName("0:0:0:0:0:0:0:1"));
     }
 
     @ParameterizedTest
@@ -71,6 +81,7 @@ class SettingsTest {
             n1=10.0.0.1:7362  | use HOST, HOST:PORT
             redis://n1:6379   | use HOST, HOST:PORT
             https://          | use HOST, HOST:PORT
+            ::1:7363          | in brackets
             n1:0              | 1 to 65535
             n1:65536          | 1 to 65535
             https://n1/sema   | remove the path
@@ -195,7 +206,7 @@ class SettingsTest {
         variables.put("SEMANODE_TLS_SERVER_NAME", "node.sema");
         assertInvalid("serverName has no effect");
 
-        builder.endpoints("grpc://n1"); // the program selects plaintext, whatever the variables are
+        builder.endpoints("http://n1"); // the program selects plaintext, whatever the variables are
         assertThat(settings().serverName()).isNull();
     }
 
