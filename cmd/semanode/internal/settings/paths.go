@@ -13,6 +13,7 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/internal/host/workdir"
 	"github.com/semanode/sema/internal/text/secret"
 	"github.com/semanode/sema/internal/text/shelltext"
 )
@@ -41,7 +42,7 @@ func (s *Sources) NormalizeArgs(cmd *cobra.Command, args []string) error {
 func (s *Sources) readPath(text string) (string, error) {
 	path, err := shelltext.ExpandPath(text, s.env)
 	if err == nil && path == text {
-		return resolveRelative(path, s.base), nil
+		return resolveRelative(path, s.base)
 	}
 	if _, statErr := os.Lstat(text); text != "" && statErr == nil {
 		s.Warn(fmt.Sprintf("using the existing file or directory named %q literally: move it if you meant another path (%s)",
@@ -51,23 +52,37 @@ func (s *Sources) readPath(text string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return resolveRelative(path, s.base), nil
+	return resolveRelative(path, s.base)
 }
 
 // resolveRelative joins a relative path to base if the file exists there and not in the working
-// directory.
-func resolveRelative(path, base string) string {
+// directory. It rejects a path that refers to different files in the two directories.
+func resolveRelative(path, base string) (string, error) {
 	if path == "" || base == "" || filepath.IsAbs(path) {
-		return path
-	}
-	if _, err := os.Lstat(path); err == nil {
-		return path
+		return path, nil
 	}
 	joined := filepath.Join(base, path)
-	if _, err := os.Lstat(joined); err == nil {
-		return joined
+	besideConfig, err := statOrLink(joined)
+	if err != nil {
+		return path, nil
 	}
-	return path
+	inWorkingDir, err := statOrLink(path)
+	if err != nil {
+		return joined, nil
+	}
+	if !os.SameFile(besideConfig, inWorkingDir) {
+		return "", fmt.Errorf("the path exists both beside the config file (%s) and in the working directory (%s): use an absolute path",
+			workdir.Absolute(joined), workdir.Absolute(path))
+	}
+	return path, nil
+}
+
+// statOrLink is like [os.Stat], but describes a dangling symbolic link itself, whose target may appear later.
+func statOrLink(path string) (fs.FileInfo, error) {
+	if info, err := os.Stat(path); err == nil {
+		return info, nil
+	}
+	return os.Lstat(path)
 }
 
 // checkLink rejects a dangling symbolic link, which may point to a disk that is not mounted.

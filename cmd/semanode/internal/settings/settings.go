@@ -100,6 +100,7 @@ func (s *Sources) loadFile(cmd *cobra.Command, path string) error {
 	entries, err := parseConfig(path, data, serve.Flags())
 	errs := []error{err}
 	s.base = filepath.Dir(path)
+	defer func() { s.base = "" }()
 	for _, e := range entries {
 		if f := cmd.Flags().Lookup(e.key); f != nil && s.byFlag[e.key] == "" {
 			errs = append(errs, s.set(cmd.Flags(), f, e.value, fmt.Sprintf("%s:%d", path, e.line)))
