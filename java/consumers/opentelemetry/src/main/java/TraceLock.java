@@ -52,8 +52,8 @@ public final class TraceLock {
 
     private static void checkWait(Sema sema) throws Exception {
         NamedLock lock = sema.lock("wait");
-        FutureTask<SpanContext> call =
-                new FutureTask<>(() -> Tracing.traced(lock, hold -> Span.current().getSpanContext()));
+        FutureTask<SpanContext> call = new FutureTask<>(
+                () -> Tracing.traced(lock, hold -> Span.current().getSpanContext()));
         Hold rival = lock.acquire();
         new Thread(call).start();
         while (sema.get("wait").waiting() == 0) {
