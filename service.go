@@ -132,7 +132,8 @@ type Info struct {
 
 // WaitingFor is empty unless the semaphore has no holder but is reserved by a waiting multi-lock. Info
 // then describes the oldest [Reservation]: Owner is the waiter, CreatedAt is when its wait began, Token is
-// zero, and WaitingFor returns the name for which it is queued.
+// zero, and WaitingFor returns the name for which it is queued. For a paused name without a holder, it returns
+// [PausedName], and Info describes the [Limit].
 func (i Info) WaitingFor() string { return i.loadDetails().waitingFor }
 
 // SetWaitingFor sets the value that WaitingFor returns. It is intended for transport implementations.

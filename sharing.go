@@ -34,6 +34,7 @@ type details struct {
 	longFence  unique.Handle[string] // the zero handle for a fence of at most maxInlineFence bytes
 	cutoff     Cutoff
 	waitingFor string
+	limit      unique.Handle[Limit] // the zero handle if there is none
 }
 
 // maxInlineFence is below the length of the shortest shared fence, which has 101 numbers.
@@ -54,8 +55,8 @@ func (i *Info) storeDetails(d details) {
 	i.details = unique.Make(d)
 }
 
-// HasDetails reports whether any of Sharing, Cutoff and WaitingFor returns a non-zero value. It lets a
-// transport implementation skip all three cheaply.
+// HasDetails reports whether any of Sharing, Cutoff, WaitingFor and Limit returns a non-zero value. It lets a
+// transport implementation skip all four cheaply.
 func (i *Info) HasDetails() bool { return i.details != (unique.Handle[details]{}) }
 
 // HasTerms reports whether the lock was acquired with non-default options, that is, whether Sharing

@@ -16,8 +16,8 @@ const (
 	// Acquire allows Acquire, Wait, Touch, TouchAll and Release. The last three apply only to locks
 	// that the same identity acquired. Acquiring a multi-lock needs the permission on every name.
 	Acquire
-	// Force allows ForceRelease and Revoke of any holder's lock. For a multi-lock, the permission on one
-	// of its names is enough.
+	// Force allows ForceRelease and Revoke of any holder's lock, and SetLimit. For a multi-lock, the permission
+	// on one of its names is enough.
 	Force
 	// Admin allows cluster operations: membership changes, leadership transfers and backups. It is
 	// not scoped to names.

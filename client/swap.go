@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/semanode/sema"
@@ -15,32 +14,10 @@ func (c *caller) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResul
 	if err := (wire.SwapRequest{Steps: req.Steps}).Validate(); err != nil {
 		return wire.SwapResult{}, err
 	}
-	if req.Attempt.Client.IsZero() {
-		return c.swapWithOwnAttempts(ctx, req)
-	}
-	result, _, err := c.sendSwap(ctx, req)
-	return result, err
-}
-
-// swapWithOwnAttempts allocates an attempt for req. It replaces one that a restored copy of the process has
-// acknowledged, unless the swap could then take effect twice.
-func (c *caller) swapWithOwnAttempts(ctx context.Context, req wire.SwapRequest) (wire.SwapResult, error) {
-	for finished := 1; ; finished++ {
-		attempt := c.swaps.Begin()
-		req.Attempt = attempt.Attempt
-		result, maybeApplied, err := c.sendSwap(ctx, req)
-		attempt.End()
-		if !errors.Is(err, sema.ErrAttemptFinished) {
-			return result, err
-		}
-		tryAgain := attempt.RecordFinished(finished)
-		if maybeApplied {
-			return wire.SwapResult{}, &sema.OutcomeUnknownError{Cause: err}
-		}
-		if !tryAgain {
-			return wire.SwapResult{}, err
-		}
-	}
+	return atMostOnce(c, req.Attempt, func(attempt sema.Attempt) (wire.SwapResult, bool, error) {
+		req.Attempt = attempt
+		return c.sendSwap(ctx, req)
+	})
 }
 
 // sendSwap sends one attempt. With an error, maybeApplied reports whether an earlier try may have taken effect.

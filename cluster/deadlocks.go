@@ -18,13 +18,15 @@ func (b backend) Deadlocks(ctx context.Context, req wire.DeadlocksRequest) ([]se
 	if err != nil {
 		return nil, err
 	}
-	return l.Deadlocks(func(name string) bool {
-		// Within is sorted and none of it starts with another, so only the last prefix up to name can match.
-		i, exact := slices.BinarySearch(req.Within, name)
-		extendsPrefix := i > 0 && strings.HasPrefix(name, req.Within[i-1])
-		within := len(req.Within) == 0 || exact || extendsPrefix
-		return within && strings.HasPrefix(name, req.Prefix)
-	}), nil
+	return l.Deadlocks(func(name string) bool { return isWithin(name, req.Within) && strings.HasPrefix(name, req.Prefix) }), nil
+}
+
+// isWithin reports whether a name matches the valid field Within of a request; see [sema.ListRequest].
+func isWithin(name string, within []string) bool {
+	// The prefixes are sorted and none starts with another, so only the last one up to name can match.
+	i, exact := slices.BinarySearch(within, name)
+	extendsPrefix := i > 0 && strings.HasPrefix(name, within[i-1])
+	return len(within) == 0 || exact || extendsPrefix
 }
 
 // deadlocksOn returns the suspected deadlocks that involve a name, or nil if this node does not lead.

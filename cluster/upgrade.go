@@ -5,14 +5,17 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/leader"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/transport"
 )
 
 const (
@@ -33,15 +36,16 @@ const (
 // ownLevel returns the highest feature level that this node supports.
 func (n *Node) ownLevel() int { return cmp.Or(n.cfg.Host.Level, fsm.Level) }
 
-// watchUpgrade raises the log's feature level as soon as all members support a higher one.
+// watchUpgrade raises the log's feature level as soon as all members support a higher one, up to [fsm.AutomaticLevel].
 func (n *Node) watchUpgrade(ctx context.Context, l *leader.Leader) {
+	wanted := min(n.ownLevel(), fsm.AutomaticLevel)
 	period := firstLevelPeriod
 	warnAt := time.Now().Add(ignoredQuotasAfter)
 	responseDeadline := time.Now().Add(levelResponseTimeout)
-	for l.Level() < n.ownLevel() {
-		lowest, outdated, silent := n.lowestLevel(ctx)
+	for l.Level() < wanted {
+		lowest, outdated, silent := n.lowestLevel(ctx, wanted)
 		if lowest > l.Level() {
-			if err := n.raiseLevel(ctx, l); err != nil && ctx.Err() == nil {
+			if _, err := n.raiseLevel(ctx, l, lowest); err != nil && ctx.Err() == nil {
 				n.log.Warn("failed to raise the feature level, will retry", "error", err)
 			}
 		} else if len(outdated) > 0 && !time.Now().Before(warnAt) && n.ignoresQuotas(l) && ctx.Err() == nil {
@@ -68,55 +72,98 @@ func (n *Node) ignoresQuotas(l *leader.Leader) bool {
 	return l.Level() < fsm.LevelAccounts && n.access != nil && n.access.Policy().Counts()
 }
 
-// raiseLevel commits the highest feature level that all members support.
+// enableLimits raises the feature level for the first limit.
+func (b backend) enableLimits(ctx context.Context, l *leader.Leader) error {
+	outdated, err := b.raiseLevel(ctx, l, fsm.LevelLimits)
+	if len(outdated) > 0 {
+		return fmt.Errorf("%w: the first limit needs every member to be running and to support limits: start, upgrade or remove %s",
+			sema.ErrUpgrading, strings.Join(outdated, ", "))
+	}
+	return b.readError(ctx, err) // whatever became of the level, the limit was not set
+}
+
+// raiseLevel commits a feature level if all members support it. Otherwise it returns those that do not.
 //
 // Earlier responses may be outdated, because an older node may have joined or a member may have been
 // downgraded. It therefore polls the members again while membership changes are blocked. Once the level
 // is in the log, a node that does not support it can neither join nor start.
-func (n *Node) raiseLevel(ctx context.Context, l *leader.Leader) error {
-	return backend{n}.withMembership(ctx, func(raft.Configuration) error {
-		lowest, _, _ := n.lowestLevel(ctx)
-		if lowest <= l.Level() {
+func (n *Node) raiseLevel(ctx context.Context, l *leader.Leader, level int) (outdated []string, err error) {
+	err = backend{n}.withMembership(ctx, func(raft.Configuration) error {
+		if level <= l.Level() {
+			return nil
+		}
+		if _, outdated, _ = n.lowestLevel(ctx, level); len(outdated) > 0 {
 			return nil
 		}
 		if before := n.cfg.Host.BeforeRaiseLevel; before != nil {
 			before(ctx, l.Level())
 		}
 		wasIgnoring := n.ignoresQuotas(l)
-		if err := l.RaiseLevel(lowest); err != nil {
+		if err := l.RaiseLevel(level); err != nil {
 			return err
 		}
-		n.log.Info("feature level raised", "level", lowest)
+		n.log.Info("feature level raised", "level", level)
 		if wasIgnoring && !n.ignoresQuotas(l) {
 			n.log.Info("quotas on locks and waiters are now enforced")
 		}
 		return nil
 	})
+	return outdated, err
 }
 
-// lowestLevel returns the highest feature level that all members support. An unreachable member counts
+// lowestLevel returns the highest feature level up to wanted that all members support. An unreachable member counts
 // as supporting only the base level. outdated lists the members that are unreachable or support less
-// than this node, and silent is the number of unreachable ones.
-func (n *Node) lowestLevel(ctx context.Context) (lowest int, outdated []string, silent int) {
-	lowest = n.ownLevel()
-	for _, s := range n.otherMembers() {
-		id := member.NodeID(s.ID)
+// than wanted, and silent is the number of unreachable ones.
+func (n *Node) lowestLevel(ctx context.Context, wanted int) (lowest int, outdated []string, silent int) {
+	lowest = min(wanted, n.ownLevel())
+	if lowest < wanted {
+		outdated = append(outdated, n.cfg.ID+" (older version)")
+	}
+	for _, m := range n.identifyMembers(ctx) {
+		id := member.NodeID(m.server.ID)
 		level := fsm.LevelBase
-		i, err := n.fetchIdentity(ctx, string(s.Address))
-		mismatch := n.checkIdentity(s, i)
-		if err == nil && mismatch == nil {
-			level = max(level, i.Level)
+		mismatch := n.checkIdentity(m.server, m.identity)
+		if m.err == nil && mismatch == nil {
+			level = max(level, m.identity.Level)
 		}
 		switch {
-		case err != nil:
+		case m.err != nil:
 			outdated = append(outdated, id+" (unreachable)")
 			silent++
 		case mismatch != nil:
 			outdated = append(outdated, fmt.Sprintf("%s (%v)", id, mismatch))
-		case level < n.ownLevel():
+		case level < wanted:
 			outdated = append(outdated, id+" (older version)")
 		}
 		lowest = min(lowest, level)
 	}
 	return lowest, outdated, silent
+}
+
+// identifiedMember is a member's response to discovery.
+type identifiedMember struct {
+	server   raft.Server
+	identity transport.Identity
+	err      error
+}
+
+// identifyMembers queries the other members concurrently. It returns before the deadline of ctx, so that its caller can
+// still report which members did not respond.
+func (n *Node) identifyMembers(ctx context.Context) []identifiedMember {
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/4*3)
+		defer cancel()
+	}
+	servers := n.otherMembers()
+	members := make([]identifiedMember, len(servers))
+	var wg sync.WaitGroup
+	for i, s := range servers {
+		wg.Go(func() {
+			identity, err := n.fetchIdentity(ctx, string(s.Address))
+			members[i] = identifiedMember{s, identity, err}
+		})
+	}
+	wg.Wait()
+	return members
 }

@@ -39,6 +39,8 @@ func (st *state) apply(c *Command) (r Result) {
 		r = st.revoke(c)
 	case Swap:
 		r = st.swap(c)
+	case SetLimit:
+		r = st.setLimit(c)
 	default:
 		panic("fsm: command of kind " + strconv.Itoa(int(c.Kind)) + " got past the decoder")
 	}
@@ -110,6 +112,23 @@ func checkAttempt(c *client, a sema.Attempt) error {
 	return nil
 }
 
+// clientOfAttempt returns the client record in which a Swap or SetLimit records its outcome, or nil if the command
+// has no attempt.
+func (st *state) clientOfAttempt(c *Command) (*client, error) {
+	if c.Attempt.Client.IsZero() {
+		return nil, nil
+	}
+	client := st.clients.update(c.Attempt, &st.cow)
+	if err := checkAttempt(client, c.Attempt); err != nil {
+		return nil, err
+	}
+	if st.tickets.byAttempt[idOf(c.Attempt)] != nil {
+		return nil, &sema.InvalidError{Field: "attempt.seq", Value: strconv.FormatUint(c.Attempt.Seq, 10),
+			Limit: "one that no acquire uses"}
+	}
+	return client, nil
+}
+
 // decide computes the result of an acquire that has no recorded outcome. If the acquire reclaims an
 // expired hold, decide also returns that hold.
 func (st *state) decide(c *Command) (Result, *hold) {
@@ -135,7 +154,7 @@ func (st *state) decide(c *Command) (Result, *hold) {
 	if c.Wait {
 		return st.wait(s, c), nil
 	}
-	return Result{Info: st.info(sema.OwnedBySomeoneElse, s, &s.exclusive)}, nil
+	return Result{Info: st.otherInfo(s, &s.exclusive)}, nil
 }
 
 // wait appends a ticket for the acquire to the semaphore's queue.
@@ -239,7 +258,7 @@ func (st *state) decideExpired(c *Command, s *semaphore) (Result, *hold) {
 		return Result{Info: sema.Info{Status: sema.ReleasedInTheMeanTime, Name: c.Name}}, nil
 	}
 	if h := &s.exclusive; h.token != c.Token || h.deadline != c.Deadline || !h.expired(st.clock) { // replaced or renewed since
-		return Result{Info: st.info(sema.OwnedBySomeoneElse, s, h)}, nil
+		return Result{Info: st.otherInfo(s, h)}, nil
 	}
 	st.recordEnd(s, c.Token, false)
 	ended, r := st.forceEnd(s, c.Token)
@@ -470,7 +489,7 @@ func (st *state) query(c *Command) Result {
 		return Result{Err: sema.ErrNotFound}
 	}
 	if h := s.find(c.Token); h != nil {
-		return Result{Info: st.info(sema.OwnedBySomeoneElse, s, h), Deadline: h.deadline}
+		return Result{Info: st.otherInfo(s, h), Deadline: h.deadline}
 	}
 	return st.blockerResult(s)
 }

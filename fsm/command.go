@@ -54,30 +54,31 @@ type Kind uint8
 
 // The command kinds.
 const (
-	Acquire      Kind = 1 // acquire the semaphore, wait for it, or reclaim the expired hold that the leader saw
-	Touch        Kind = 2 // renew the hold with this token
-	Release      Kind = 3 // release the hold with this token, or this attempt's hold or ticket
-	Expire       Kind = 4 // reclaim the hold with this token if it expired at this deadline
-	ForceRelease Kind = 5 // release the hold with this token, regardless of its holder
-	Query        Kind = 6 // return the holder
-	Cancel       Kind = 7 // undo this attempt's ticket, or its hold with this token if the client was never notified
-	Revoke       Kind = 8 // reject renewals of the hold with this token after a grace period
-	Swap         Kind = 9 // check several names and, if all are as expected, change their swap locks
+	Acquire      Kind = 1  // acquire the semaphore, wait for it, or reclaim the expired hold that the leader saw
+	Touch        Kind = 2  // renew the hold with this token
+	Release      Kind = 3  // release the hold with this token, or this attempt's hold or ticket
+	Expire       Kind = 4  // reclaim the hold with this token if it expired at this deadline
+	ForceRelease Kind = 5  // release the hold with this token, regardless of its holder
+	Query        Kind = 6  // return the holder
+	Cancel       Kind = 7  // undo this attempt's ticket, or its hold with this token if the client was never notified
+	Revoke       Kind = 8  // reject renewals of the hold with this token after a grace period
+	Swap         Kind = 9  // check several names and, if all are as expected, change their swap locks
+	SetLimit     Kind = 10 // set or clear an operator's limit
 )
 
-func (k Kind) known() bool { return k >= Acquire && k <= Swap }
+func (k Kind) known() bool { return k >= Acquire && k <= SetLimit }
 
 // Command is one operation on the state. Its Kind determines which fields are used.
 type Command struct {
 	Kind    Kind
 	Name    string
-	Owner   string        // Acquire
+	Owner   string        // Acquire, SetLimit
 	Timeout time.Duration // Acquire: the TTL; Revoke: the grace period
 	// Token identifies a hold. In an Acquire, Token and Deadline identify the expired hold that the
 	// leader saw, and are zero if there is none.
 	Token    uint64
 	Deadline Time         // Acquire, Expire
-	Attempt  sema.Attempt // Acquire, Touch, Release, Cancel, Swap
+	Attempt  sema.Attempt // Acquire, Touch, Release, Cancel, Swap, SetLimit
 	// Wait makes an Acquire that cannot be granted join the queue. Such an Acquire requires an
 	// Attempt and ignores Token and Deadline. An Expire with Wait acts for the first waiter: with
 	// concurrent holders, it reclaims all expired holds that block that waiter, or none if the
@@ -92,6 +93,8 @@ type Command struct {
 	Terms *sema.Terms
 	// Swap holds the arguments of a Swap, and is nil for other kinds.
 	Swap *SwapArgs
+	// Limit holds the arguments of a SetLimit, and is nil for other kinds.
+	Limit *LimitArgs
 }
 
 // Result is the result of one command.
@@ -129,6 +132,8 @@ type Result struct {
 	Ticket uint64
 	// Swap is the response to a Swap if Err is nil. More lists the holds that the command ended.
 	Swap *SwapResult
+	// Limit is the response to a SetLimit if Err is nil. More lists the resulting grants.
+	Limit *sema.LimitChange
 }
 
 // Effects is a list of effects. It is held by pointer so that [Result] is comparable. A nil

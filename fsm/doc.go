@@ -79,6 +79,12 @@
 // takes a free name ahead of a waiter. Such a lock can have any TTL or none. A Touch of it fails;
 // releases by token, forced releases and revocation work as usual. The rules are in swap.go.
 //
+// # Limits
+//
+// A [SetLimit] stores an operator's permit limit for one name, which applies in addition to those that
+// callers state. The rules are in limit.go. Limits take at most a few megabytes, and do not count in
+// [Machine.Bytes].
+//
 // # Errors
 //
 // A command that fails (not held, not found, invalid) produces an ordinary result. An undecodable
@@ -121,7 +127,7 @@
 //	8 bytes  "SEMASNAP"
 //	4 bytes  format version, big endian: 1
 //	rest     sema.log.v1.Snapshot records: state, semaphores by name, clients by generation and
-//	         ID, tickets by number, multi-locks by token, trailer
+//	         ID, tickets by number, multi-locks by token, limits by name, trailer
 //
 // The trailer holds the length and CRC-32C of all preceding bytes. Equal states have identical
 // encodings. A reader validates order, counts, tokens, permits, tickets and attempts before it

@@ -34,6 +34,7 @@ type checker struct {
 	state    map[string]fsm.Description // the names in use after the last entry
 	leases   map[uint64]fsm.Time        // the deadline of each hold that the results have reported and not ended
 	token    uint64                     // the highest token reported
+	limits   storedLimits               // as the commands have set them
 
 	// A leader reclaims expired holds for waiters only if a result has reported that they block a queue.
 	contended map[uint64]bool // the reported plain holds, by token
@@ -52,7 +53,8 @@ type request struct {
 
 func newChecker(t testing.TB, budget int) *checker {
 	c := &checker{t: t, m: fsm.NewWithEffects(budget), replica: fsm.NewWithEffects(budget),
-		requests: map[string]*request{}, leases: map[uint64]fsm.Time{}, contended: map[uint64]bool{}, scanned: map[string]bool{}}
+		requests: map[string]*request{}, leases: map[uint64]fsm.Time{}, contended: map[uint64]bool{}, scanned: map[string]bool{},
+		limits: storedLimits{}}
 	c.m.KeepIdle(1)
 	c.watcher = watch(c.m)
 	return c
@@ -115,11 +117,18 @@ func (c *checker) apply(commands ...fsm.Command) []fsm.Result {
 	if other := apply(c.t, c.replica, entry); !reflect.DeepEqual(results, other) {
 		c.t.Fatalf("the replicas differ\n%+v\n%+v", results, other)
 	}
+	tokenBefore := c.token
+	limitsInEntry := []storedLimits{maps.Clone(c.limits)}
 	for i := range commands {
+		if commands[i].Kind == fsm.SetLimit && results[i].Err == nil && !results[i].Limit.Repeated {
+			c.limits.set(commands[i])
+			limitsInEntry = append(limitsInEntry, maps.Clone(c.limits))
+		}
 		c.follow(commands[i], results[i])
 		c.followBlocked(commands[i], results[i])
 	}
 	c.read()
+	c.checkLimits(tokenBefore, limitsInEntry)
 	c.checkNames()
 	c.checkRequests()
 	c.checkCounts()
@@ -131,11 +140,19 @@ func (c *checker) apply(commands ...fsm.Command) []fsm.Result {
 	return results
 }
 
-// read updates c.state.
+// read updates c.state. It removes the reservations that represent pauses.
 func (c *checker) read() {
 	c.state = map[string]fsm.Description{}
 	for _, info := range c.m.List("", "", math.MaxInt, 0).Infos {
-		c.state[info.Name], _ = c.m.Describe(info.Name, fsm.Wanted{Line: 1000, Holders: 1000})
+		d, _ := c.m.Describe(info.Name, fsm.Wanted{Line: 1000, Holders: 1000})
+		if c.limits.pauses(info.Name) {
+			if d.Reserved == 0 || d.Reservations[0].WaitingFor != sema.PausedName {
+				c.t.Fatalf("%q is paused, but has the reservations %+v", info.Name, d.Reservations)
+			}
+			d.Reservations = d.Reservations[1:]
+			d.Reserved--
+		}
+		c.state[info.Name] = d
 	}
 }
 
@@ -261,19 +278,25 @@ func (c *checker) checkNames() {
 				blocking = append(blocking, q.mode(name))
 			}
 		}
+		firstWaiterFits := func() bool {
+			mode := c.requests[d.Line[0].Owner].mode(name)
+			return compatible(append(blocking, mode)...) && c.limits.admit(mode, blocking)
+		}
+		paused := c.limits.pauses(name)
+		onlyReserved := len(taken) > 0 && len(d.Holders) == 0 && !paused
 		slices.Sort(slots)
 		switch {
 		case !compatible(taken...):
 			c.t.Fatalf("the permit limit of %q is exceeded: %s", name, c)
 		case len(slices.Compact(slots)) != len(slots):
 			c.t.Fatalf("two holders of %q have the same slot: %s", name, c)
-		case len(taken)+len(d.Line) == 0:
+		case len(taken)+len(d.Line) == 0 && !paused:
 			c.t.Fatalf("%q is listed but free", name)
-		case len(taken) > 0 && len(d.Holders) == 0 && (d.Info.Token != 0 || d.Info.WaitingFor() != d.Reservations[0].WaitingFor):
+		case onlyReserved && (d.Info.Token != 0 || d.Info.WaitingFor() != d.Reservations[0].WaitingFor):
 			c.t.Fatalf("%q is only reserved, but is described as %+v", name, d.Info)
 		case !slices.IsSortedFunc(d.Line, byTicket):
 			c.t.Fatalf("the queue of %q is not in ticket order: %s", name, c)
-		case len(d.Line) > 0 && !c.m.Unserved() && compatible(append(blocking, c.requests[d.Line[0].Owner].mode(name))...):
+		case len(d.Line) > 0 && !c.m.Unserved() && firstWaiterFits():
 			c.t.Fatalf("no holder or older reservation blocks the first waiter of %q: %s", name, c)
 		}
 	}
@@ -335,6 +358,13 @@ func (c *checker) checkRequests() {
 // checkCounts compares the machine's counters with its state.
 func (c *checker) checkCounts() {
 	want := fsm.Counts{Clock: fsm.Time(c.now)}
+	for name := range c.limits {
+		if c.limits.pauses(name) {
+			want.Paused++
+		} else {
+			want.Limited++
+		}
+	}
 	for name, d := range c.state {
 		want.Holds += len(d.Holders)
 		want.Tickets += len(d.Line)
@@ -420,7 +450,9 @@ func (c *checker) String() string {
 		for _, w := range c.state[name].Line {
 			queue = append(queue, w.Owner)
 		}
-		names = append(names, formatName(name, holders, reserved, queue))
+		if len(holders)+len(reserved)+len(queue) > 0 { // otherwise it is only paused
+			names = append(names, formatName(name, holders, reserved, queue))
+		}
 	}
 	return strings.Join(names, "; ")
 }

@@ -14,13 +14,20 @@ const (
 	LevelFences   = 4 // Command.MinLevel; holders share the newest fence ID instead of the oldest
 	LevelMulti    = 5 // kind Revoke, Terms.AtMost and Terms.Also
 	LevelSwap     = 6 // kind Swap
+	LevelLimits   = 7 // kind SetLimit
 
-	Level = LevelSwap // the highest level that this build supports
+	Level = LevelLimits // the highest level that this build supports
+
+	// AutomaticLevel is the level to which a leader raises a cluster by itself. It raises it further only for a command
+	// that needs it, so that a cluster that never sets a limit can roll back to abcf784b.
+	AutomaticLevel = LevelSwap
 )
 
 // Level returns the feature level that a node must support to apply the command.
 func (c *Command) Level() int {
 	switch {
+	case c.Kind == SetLimit, c.Limit != nil:
+		return max(LevelLimits, int(c.MinLevel))
 	case c.Kind == Swap, c.Swap != nil:
 		return max(LevelSwap, int(c.MinLevel))
 	case c.Kind == Revoke, c.Terms != nil && (c.Terms.AtMost != 0 || isMulti(c.Terms)):

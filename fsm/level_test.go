@@ -80,7 +80,7 @@ func TestTooNewIsDistinctFromCorrupt(t *testing.T) {
 	records := marshal(t, &logv1.Snapshot{State: decodeSnapshot(t, snapshotOf(t, fullMachine(t))).State})
 	for name, file := range map[string][]byte{
 		"version 2":             sealedWithHeader("SEMASNAP\x00\x00\x00\x02", records),
-		"unknown record":        sealedSnapshot(append(bytes.Clone(records), 6<<3|2, 0)),
+		"unknown record":        sealedSnapshot(append(bytes.Clone(records), 7<<3|2, 0)),
 		"unknown feature level": snapshotFile(t, &logv1.Snapshot{State: &logv1.State{Level: fsm.Level + 1}}),
 	} {
 		if err := fsm.CheckSnapshot(bytes.NewReader(file)); !errors.Is(err, fsm.ErrTooNew) {
@@ -103,7 +103,8 @@ func TestEveryFieldHasAFeatureLevel(t *testing.T) {
 		"Terms":   fsm.LevelTerms, "Permits": fsm.LevelTerms, "Weight": fsm.LevelTerms, "Shared": fsm.LevelTerms, "AtLeast": fsm.LevelTerms,
 		"MinLevel": fsm.LevelFences,
 		"AtMost":   fsm.LevelMulti, "Also": fsm.LevelMulti,
-		"Swap": fsm.LevelSwap,
+		"Swap":  fsm.LevelSwap,
+		"Limit": fsm.LevelLimits,
 	}
 	if c := (fsm.Command{Kind: fsm.Revoke}); c.Level() != fsm.LevelMulti {
 		t.Errorf("a Revoke has level %d, want %d", c.Level(), fsm.LevelMulti)

@@ -11,13 +11,14 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// multiModel is a second implementation of cutoffs and multi-locks. Its state is a list of requests, from
+// multiModel is a second implementation of cutoffs, multi-locks and limits. Its state is a list of requests, from
 // which it derives the holders, reservations and queue of a name. A lock on one name is a request like any
 // other. It has no budget, and never forgets an attempt; [model] covers client records.
 type multiModel struct {
 	now           time.Duration
 	token, ticket uint64
 	requests      []*modelRequest
+	limits        storedLimits
 }
 
 type phase int
@@ -94,7 +95,17 @@ func (m *multiModel) fits(r *modelRequest, name string, without ...*modelRequest
 			parts = append(parts, other.parts[other.index(name)])
 		}
 	}
-	return compatible(parts...)
+	own := len(parts) - 1
+	return compatible(parts...) && m.limits.admit(parts[own], parts[:own])
+}
+
+// overLimit reports whether the holders of a reserved name leave no room for it under its limit.
+func (m *multiModel) overLimit(reserved sema.Part) bool {
+	var held []sema.Part
+	for _, h := range m.holders(reserved.Name) {
+		held = append(held, h.parts[h.index(reserved.Name)])
+	}
+	return !m.limits.admit(reserved, held)
 }
 
 // later returns the reservations on r's next name that belong to later tickets.
@@ -115,7 +126,9 @@ func (m *multiModel) step(r *modelRequest) bool {
 	case m.queue(name)[0] != r:
 		return false
 	case m.fits(r, name):
-		if r.reserved++; r.reserved == len(r.parts) {
+		if back := slices.IndexFunc(r.parts[:r.reserved], m.overLimit); back >= 0 {
+			r.reserved = back
+		} else if r.reserved++; r.reserved == len(r.parts) {
 			m.grant(r)
 		}
 	case len(later) > 0:
@@ -204,6 +217,11 @@ func (m *multiModel) apply(c fsm.Command) string {
 	if c.Kind == fsm.Acquire {
 		return m.acquire(c)
 	}
+	if c.Kind == fsm.SetLimit {
+		m.limits.set(c)
+		m.serve()
+		return "ok"
+	}
 	if !c.Attempt.Client.IsZero() {
 		r := m.byAttempt(c)
 		if r.phase == queued && c.Kind == fsm.Cancel {
@@ -219,7 +237,7 @@ func (m *multiModel) apply(c fsm.Command) string {
 	}
 	holders := m.holders(c.Name)
 	i := slices.IndexFunc(holders, func(h *modelRequest) bool { return h.token == c.Token })
-	switch free := len(holders)+len(m.reservations(c.Name)) == 0; {
+	switch free := len(holders)+len(m.reservations(c.Name)) == 0 && !m.limits.pauses(c.Name); {
 	case i >= 0:
 		return m.applyTo(holders[i], c)
 	case c.Kind == fsm.Expire, c.Kind == fsm.Query && !free, c.Kind == fsm.Release && len(holders) == 0:

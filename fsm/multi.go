@@ -209,7 +209,7 @@ func (st *state) grantMulti(ml *multiLock, h hold) (first *semaphore, firstHold 
 	return first, firstHold
 }
 
-// open returns the semaphore for one name of a multi-lock, and creates it if it is not in use.
+// open returns the semaphore for a name, and creates it if it is not in use.
 func (st *state) open(name string) *semaphore {
 	if s, ok := st.semaphores.get(name); ok {
 		return s

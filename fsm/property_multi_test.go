@@ -32,11 +32,17 @@ func eachSeed(t *testing.T, test func(t testing.TB, seed uint64)) {
 }
 
 // With a budget that defers nothing, the machine has the same results and states as the model.
-func TestMultiLocksMatchModel(t *testing.T) { eachSeed(t, compareWithModel) }
+func TestMultiLocksMatchModel(t *testing.T) {
+	eachSeed(t, func(t testing.TB, seed uint64) { compareWithModel(newWorkload(t, seed, 1<<20)) })
+}
 
-func compareWithModel(t testing.TB, seed uint64) {
-	w := newWorkload(t, seed, 1<<20)
-	model := &multiModel{}
+func TestLimitsMatchModel(t *testing.T) {
+	eachSeed(t, func(t testing.TB, seed uint64) { compareWithModel(newWorkload(t, seed, 1<<20).withLimits()) })
+}
+
+func compareWithModel(w *workload) {
+	t := w.t
+	model := &multiModel{limits: storedLimits{}}
 	for range 200 {
 		command := w.command()
 		r := w.step(command)[0]
@@ -86,10 +92,16 @@ func outcomeOf(c fsm.Command, r fsm.Result) string {
 
 // With budgets that defer much of the work, the invariants hold, and every waiter is granted its names once
 // the holders release theirs.
-func TestMultiLockInvariantsWithSmallBudgets(t *testing.T) { eachSeed(t, checkSmallBudget) }
+func TestMultiLockInvariantsWithSmallBudgets(t *testing.T) {
+	eachSeed(t, func(t testing.TB, seed uint64) { checkSmallBudget(newWorkload(t, seed, 1+int(seed%3))) })
+}
 
-func checkSmallBudget(t testing.TB, seed uint64) {
-	w := newWorkload(t, seed, 1+int(seed%3))
+// The same holds with limits, once no name is paused.
+func TestLimitInvariantsWithSmallBudgets(t *testing.T) {
+	eachSeed(t, func(t testing.TB, seed uint64) { checkSmallBudget(newWorkload(t, seed, 1+int(seed%3)).withLimits()) })
+}
+
+func checkSmallBudget(w *workload) {
 	w.reclaims = true
 	for range 120 {
 		commands := make([]fsm.Command, 1+w.IntN(3))
@@ -104,6 +116,11 @@ func checkSmallBudget(t testing.TB, seed uint64) {
 			waiters = append(waiters, ticket.Owner)
 		}
 	}
+	for _, name := range workloadNames {
+		if w.limits.pauses(name) {
+			w.step(pick(w, clearLimit(name), setLimit(name, 1)))
+		}
+	}
 	for w.settle(); len(w.leases) > 0; w.settle() {
 		r := w.holder()
 		w.step(fsm.Command{Kind: fsm.ForceRelease, Name: pick(w, r.parts...).Name, Token: r.token})
@@ -111,7 +128,7 @@ func checkSmallBudget(t testing.TB, seed uint64) {
 	w.expect("")
 	for _, owner := range waiters {
 		if w.requests[owner].token == 0 {
-			t.Fatalf("%s left its queue without a grant", owner)
+			w.t.Fatalf("%s left its queue without a grant", owner)
 		}
 	}
 }
@@ -167,8 +184,9 @@ var workloadNames = []string{"a", "b", "c", "d", "e"}
 type workload struct {
 	*checker
 	*rand.Rand
-	reclaims bool // tries may name an expired hold, as a leader's do
-	log      []string
+	reclaims   bool // tries may name an expired hold, as a leader's do
+	setsLimits bool
+	log        []string
 }
 
 func newWorkload(t testing.TB, seed uint64, budget int) *workload {
@@ -181,13 +199,18 @@ func newWorkload(t testing.TB, seed uint64, budget int) *workload {
 	return w
 }
 
+func (w *workload) withLimits() *workload {
+	w.setsLimits = true
+	return w
+}
+
 func pick[T any](w *workload, from ...T) T { return from[w.IntN(len(from))] }
 
 // step applies an entry, and sometimes takes a snapshot.
 func (w *workload) step(commands ...fsm.Command) []fsm.Result {
 	line := fmt.Sprintf("%s\n  at %v:", w.checker, w.now)
 	for _, c := range commands {
-		line += fmt.Sprintf(" {kind %d %s %q token %d wait %v %v}", c.Kind, c.Owner, c.Name, c.Token, c.Wait, c.Terms)
+		line += fmt.Sprintf(" {kind %d %s %q token %d wait %v %v %v}", c.Kind, c.Owner, c.Name, c.Token, c.Wait, c.Terms, c.Limit)
 	}
 	w.log = append(w.log, line)
 	results := w.apply(commands...)
@@ -199,8 +222,12 @@ func (w *workload) step(commands ...fsm.Command) []fsm.Result {
 
 // names draws up to four names in the given order, each with a mode.
 func (w *workload) names(order []int) (names []string) {
+	modes := []string{"", "", "", "/shared", "/shared", "/2", "/3", "/4*2"}
+	if w.setsLimits { // a positive limit makes no difference to a mutex
+		modes = []string{"", "/shared", "/shared", "/shared*3", "/3", "/6", "/6", "/6*2"}
+	}
 	for _, i := range slices.Sorted(slices.Values(w.Perm(len(order))[:pick(w, 1, 1, 2, 2, 3, 4)])) {
-		names = append(names, workloadNames[order[i]]+pick(w, "", "", "", "/shared", "/shared", "/2", "/3", "/4*2"))
+		names = append(names, workloadNames[order[i]]+pick(w, modes...))
 	}
 	return names
 }
@@ -228,6 +255,10 @@ func (w *workload) recent() *request {
 // command may advance the time, and then draws a command.
 func (w *workload) command() fsm.Command {
 	w.now += pick(w, 0, 0, 0, 0, time.Second, time.Second, 4*time.Second)
+	if w.setsLimits && w.IntN(7) == 0 {
+		name := pick(w, workloadNames...)
+		return pick(w, clearLimit(name), setLimit(name, 0), setLimit(name, 1), setLimit(name, 1), setLimit(name, 2), setLimit(name, 5))
+	}
 	if len(w.requests) == 0 || w.IntN(25+w.m.Counts().Tickets) < 12 {
 		return w.acquireCommand()
 	}

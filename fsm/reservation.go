@@ -13,6 +13,8 @@ import (
 //     queue of its next name. The last reservation grants all names.
 //   - If the head does not fit, the newest reservation that is newer than the head is rolled back: its
 //     ticket loses that reservation and the following ones, and waits for that name again.
+//   - If the head fits, but an operator has since limited a name that it reserved, it may have to wait for that
+//     name again; see [state.firstOverLimit].
 //
 // The oldest ticket therefore waits only for holders, so multi-locks neither deadlock nor starve.
 
@@ -180,6 +182,9 @@ func (st *state) step(s *semaphore) (changes int) {
 		st.reconsider(s)
 		return 1
 	default:
+		if back := st.firstOverLimit(t); back >= 0 {
+			return st.move(t, back)
+		}
 		// The ticket is the oldest that can move, so it would also make each of the following moves.
 		if to := st.firstBlocked(ml, t.options.reserved+1, t.number); to < len(ml.parts) {
 			return st.move(t, to)
@@ -239,11 +244,14 @@ func (st *state) reportBlocked(s *semaphore) {
 	st.extra = append(st.extra, Effect{Blocked: d})
 }
 
-// showReservations describes the oldest limit reservations on s.
+// showReservations describes the oldest limit reservations on s. A pause counts as the oldest.
 func (st *state) showReservations(s *semaphore, limit int) (shown []sema.Reservation) {
+	if s.ceiling == paused && limit > 0 {
+		shown = append(shown, st.pauseOf(s))
+	}
 	rs := s.queue.reservations()
-	if rs == nil || limit <= 0 {
-		return nil
+	if rs == nil || len(shown) >= limit {
+		return shown
 	}
 	bTree(rs.byNumber).Scan(func(e entry[uint64, demand]) bool {
 		t := st.tickets.get(e.key)
@@ -254,20 +262,30 @@ func (st *state) showReservations(s *semaphore, limit int) (shown []sema.Reserva
 	return shown
 }
 
-// blockerInfo describes what a request for s has to wait for: the oldest hold or, if there is none, the
+// blockerInfo describes what a request for s has to wait for: the oldest hold or, if there is none, the pause or the
 // oldest reservation. If the entry's budget ran out before the head of the queue was served, there may be
 // neither, and the head is described instead.
 func (st *state) blockerInfo(s *semaphore) sema.Info {
 	if s.held() {
-		return st.info(sema.OwnedBySomeoneElse, s, s.first())
+		return st.otherInfo(s, s.first())
+	}
+	info := sema.Info{Status: sema.OwnedBySomeoneElse, Name: s.name, Waiting: s.queue.len()}
+	info.SetLimit(st.limitOf(s))
+	if s.ceiling == paused {
+		pause := st.pauseOf(s)
+		info.Owner = pause.Owner
+		info.CreatedAt = pause.Since
+		info.SetWaitingFor(pause.WaitingFor)
+		return info
 	}
 	t := s.queue.head()
 	if rs := s.queue.reservations(); rs != nil {
 		oldest, _ := rs.byNumber.Min()
 		t = st.tickets.get(oldest.key)
 	}
-	info := sema.Info{Status: sema.OwnedBySomeoneElse, Name: s.name, Owner: t.owner, Timeout: t.timeout, CreatedAt: timeOf(t.since),
-		Waiting: s.queue.len()}
+	info.Owner = t.owner
+	info.Timeout = t.timeout
+	info.CreatedAt = timeOf(t.since)
 	info.SetWaitingFor(t.name)
 	return info
 }

@@ -61,7 +61,7 @@ func withoutQueues(tb testing.TB) *fsm.Machine {
 // snapshotFile encodes the message with the generated encoder, and adds a matching header and trailer.
 func snapshotFile(t fataler, message *logv1.Snapshot) []byte {
 	return sealedSnapshot(marshal(t, &logv1.Snapshot{State: message.State, Semaphores: message.Semaphores, Clients: message.Clients,
-		Tickets: message.Tickets, MultiLocks: message.MultiLocks}))
+		Tickets: message.Tickets, MultiLocks: message.MultiLocks, Limits: message.Limits}))
 }
 
 // sealedSnapshot returns a snapshot of these records with a matching header and trailer.

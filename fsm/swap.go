@@ -26,7 +26,7 @@ const NoTTL time.Duration = -1
 // Never is the deadline of a lock without a TTL.
 const Never Time = math.MaxInt64
 
-// ReservedToken is the [KeyState].Token of a name that has waiters or reservations but no holder.
+// ReservedToken is the [KeyState].Token of a name that has no holder, but is paused or has waiters or reservations.
 const ReservedToken = math.MaxUint64
 
 // SwapArgs holds the arguments of a [Swap].
@@ -121,16 +121,9 @@ func (p *SwapStep) validate() error {
 
 // swap executes a Swap. Like an acquire, each attempt is decided only once, and an error decides nothing.
 func (st *state) swap(c *Command) Result {
-	var client *client
-	if !c.Attempt.Client.IsZero() {
-		client = st.clients.update(c.Attempt, &st.cow)
-		if err := checkAttempt(client, c.Attempt); err != nil {
-			return Result{Err: err}
-		}
-		if st.tickets.byAttempt[idOf(c.Attempt)] != nil {
-			return Result{Err: &sema.InvalidError{Field: "attempt.seq", Value: strconv.FormatUint(c.Attempt.Seq, 10),
-				Limit: "one that no acquire uses"}}
-		}
+	client, err := st.clientOfAttempt(c)
+	if err != nil {
+		return Result{Err: err}
 	}
 	st.allowance = changesPerName * len(c.Swap.Steps)
 	for i := range c.Swap.Steps {

@@ -143,7 +143,7 @@ func (b *viewBuilder) build(suspects []uint64) {
 			case !ok:
 			case j >= w.Reserved:
 				b.addBlockers(s, newest)
-			case !s.settled() || !b.addRivals(c.Name, w.Ticket):
+			case !s.settled() || s.mayLoseReservation(c.Weight) || !b.addRivals(c.Name, w.Ticket):
 				b.view.Waiters[i].Exposed = true
 			}
 		}
@@ -197,9 +197,14 @@ func (b *viewBuilder) addHold(s *semaphore, h *hold) int {
 	return len(b.view.Holds) - 1
 }
 
+// claim describes the demand on one name. A positive limit counts, because it can deadlock a program that nests two
+// permits. A pause does not: it ends whatever the holders do.
 func (b *viewBuilder) claim(name string, t *sema.Terms) deadlock.Claim {
 	b.left.claims--
 	d := demandOf(t)
+	if l, _ := b.st.semaphores.limits.get(name); l.ceiling() != paused {
+		d.limit = min(d.limit, l.ceiling().permits(d.weight))
+	}
 	return deadlock.Claim{Name: name, Weight: d.weight, Limit: d.limit}
 }
 

@@ -179,7 +179,7 @@ func (w *nestedWorld) String() string {
 	return b.String()
 }
 
-func randomNestedWorld(tb testing.TB, rng *rand.Rand, multi bool) *nestedWorld {
+func randomNestedWorld(tb testing.TB, rng *rand.Rand, multi, limits bool) *nestedWorld {
 	w := newNestedWorld(tb)
 	names := []string{"a", "b", "c", "d"}[:2+rng.IntN(3)]
 	part := func(name string) sema.Part {
@@ -208,6 +208,9 @@ func randomNestedWorld(tb testing.TB, rng *rand.Rand, multi bool) *nestedWorld {
 			}
 		}
 		w.request(names[0], terms, under...)
+		if limits && rng.IntN(3) == 0 {
+			w.do(setLimit(names[rng.IntN(len(names))], 1+rng.IntN(2)))
+		}
 		i := rng.IntN(len(w.requests))
 		switch r, event := &w.requests[i], rng.IntN(20); {
 		case r.done:
@@ -225,7 +228,11 @@ func randomNestedWorld(tb testing.TB, rng *rand.Rand, multi bool) *nestedWorld {
 
 // The detector agrees with an exhaustive simulation on the state machine. While a multi-lock still moves between
 // queues, it may report a deadlock only later, once that is over.
-func TestDeadlocksMatchSimulation(t *testing.T) {
+func TestDeadlocksMatchSimulation(t *testing.T) { compareDeadlocksWithSimulation(t, false) }
+
+func TestDeadlocksUnderLimitsMatchSimulation(t *testing.T) { compareDeadlocksWithSimulation(t, true) }
+
+func compareDeadlocksWithSimulation(t *testing.T, limits bool) {
 	t.Parallel()
 	testutil.Slow(t)
 	seeds := testutil.Scale(300, 3000)
@@ -237,7 +244,7 @@ func TestDeadlocksMatchSimulation(t *testing.T) {
 	for seed := range seeds {
 		rng := rand.New(rand.NewPCG(uint64(seed), 0))
 		multi := seed%3 != 0
-		w := randomNestedWorld(t, rng, multi)
+		w := randomNestedWorld(t, rng, multi, limits)
 		found := w.deadlocks()
 		doomed := w.doomed(func(rest *nestedWorld) {
 			if slices.ContainsFunc(rest.requests, func(r nestedRequest) bool { return r.waits() }) && len(rest.deadlocks()) == 0 {
@@ -294,6 +301,17 @@ func (w *nestedWorld) want(found [][]int, want ...[]int) {
 	if !slices.EqualFunc(found, want, slices.Equal) {
 		w.tb.Errorf("found deadlocks %v, want %v", found, want)
 	}
+}
+
+func TestDeadlockCountsPositiveLimitsOnly(t *testing.T) {
+	t.Parallel()
+	w := newNestedWorld(t)
+	outer := w.request("a", sema.Terms{Permits: 2})
+	w.do(setLimit("a", 0))
+	inner := w.request("a", sema.Terms{Permits: 2}, outer)
+	w.want(w.deadlocks())
+	w.do(setLimit("a", 1))
+	w.want(w.deadlocks(), []int{inner})
 }
 
 func TestDeadlockIgnoresLocksThatEnd(t *testing.T) {

@@ -116,7 +116,8 @@ func (w *Watch) add(bytes int) bool {
 	return !w.changes.Lost
 }
 
-// recordChange must be called before a holder, waiter or reservation of s is added, removed or revoked.
+// recordChange must be called before a holder, waiter or reservation of s is added, removed or revoked, and
+// before its limit changes.
 func (st *state) recordChange(s *semaphore) {
 	if w := st.watch; w != nil && s.watchRound != w.round {
 		w.record(s)
@@ -171,7 +172,7 @@ type semaphoreView struct {
 func (st *state) view(s *semaphore) semaphoreView {
 	l := semaphoreView{
 		Semaphore: sema.Semaphore{Name: s.name, Line: s.queue.show(MaxShown), Waiting: s.queue.len(),
-			Reservations: st.showReservations(s, MaxShown), Reserved: s.queue.reservations().len()},
+			Reservations: st.showReservations(s, MaxShown), Reserved: s.shownReservations(), Limit: st.limitOf(s)},
 		holders: st.holders(s, 0, MaxShown),
 	}
 	if s.group != nil {

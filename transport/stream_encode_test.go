@@ -169,6 +169,10 @@ func drawInfo(t *rapid.T) sema.Info {
 	if rapid.Bool().Draw(t, "reserved") {
 		info.SetWaitingFor(drawText(t, "waiting for"))
 	}
+	if rapid.Bool().Draw(t, "limited") {
+		info.SetLimit(&sema.Limit{Name: drawText(t, "limit.name"), Permits: rapid.IntRange(0, sema.MaxPermits).Draw(t, "limit.permits"),
+			Owner: drawText(t, "limit.owner"), Since: drawTime(t, "limit.since")})
+	}
 	return info
 }
 

@@ -57,6 +57,7 @@ var (
 	cmdGet    = add(command{method: semav1.Sema_Get_FullMethodName, right: access.Read})
 	cmdList   = add(command{method: semav1.Sema_List_FullMethodName, right: access.Read, scope: onReadable})
 	cmdWatch  = add(command{method: semav1.Watcher_Watch_FullMethodName, right: access.Read, scope: onReadable, streaming: true})
+	cmdLimits = add(command{method: semav1.Limiter_ListLimits_FullMethodName, right: access.Read, scope: onReadable})
 	cmdStatus = add(command{method: semav1.Sema_Status_FullMethodName, right: access.Read, scope: onAnyName})
 
 	cmdHistory   = add(command{method: semav1.Historian_History_FullMethodName, right: access.Read, scope: onReadable})
@@ -65,6 +66,7 @@ var (
 
 	cmdForceRelease = add(command{method: semav1.Sema_ForceRelease_FullMethodName, right: access.Force, audit: "hold ended by force"})
 	cmdRevoke       = add(command{method: semav1.Revoker_Revoke_FullMethodName, right: access.Force, audit: "lock revoked"})
+	cmdSetLimit     = add(command{method: semav1.Limiter_SetLimit_FullMethodName, right: access.Force, audit: "limit changed"})
 	cmdCountHolds   = add(command{method: semav1.Force_CountHolds_FullMethodName, right: access.Force, scope: onAllUnder})
 	cmdEndHolds     = add(command{method: semav1.Force_EndHolds_FullMethodName, right: access.Force, scope: onAllUnder,
 		audit: "holds ended by force"})
@@ -138,7 +140,7 @@ func (cmd *command) priority(t target, essential bool) wire.Priority {
 	switch {
 	case t.immediate:
 		return wire.PriorityImmediate
-	case cmd == cmdStatus, cmd.scope == onCluster:
+	case cmd == cmdStatus, cmd == cmdSetLimit, cmd.scope == onCluster:
 		return wire.PriorityOperator
 	case essential:
 		return wire.PriorityEssential

@@ -99,6 +99,16 @@ func (Default) Swap(context.Context, wire.SwapRequest) (wire.SwapResult, error) 
 	return wire.SwapResult{}, errUnimplemented
 }
 
+// SetLimit implements [wire.Backend].
+func (Default) SetLimit(context.Context, wire.LimitRequest) (sema.LimitChange, error) {
+	return sema.LimitChange{}, errUnimplemented
+}
+
+// Limits implements [wire.Backend].
+func (Default) Limits(context.Context, wire.LimitsRequest) ([]sema.Limit, error) {
+	return nil, errUnimplemented
+}
+
 // Get implements [wire.Backend].
 func (Default) Get(context.Context, sema.GetRequest) (sema.GetResult, error) {
 	return sema.GetResult{}, errUnimplemented

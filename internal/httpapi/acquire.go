@@ -48,7 +48,8 @@ type refusalJSON struct {
 	Waiting         int           `json:"waiting"`
 	Cutoff          *cutoffJSON   `json:"cutoff,omitempty"`
 	WaitingFor      string        `json:"waitingFor,omitempty"` // set if Holder has only reserved the name
-	Deadlock        *DeadlockJSON `json:"deadlock,omitempty"`   // set if the wait ended in a suspected deadlock
+	Limit           *LimitJSON    `json:"limit,omitempty"`
+	Deadlock        *DeadlockJSON `json:"deadlock,omitempty"` // set if the wait ended in a suspected deadlock
 }
 
 func refused(info sema.Info, deadlock *sema.Deadlock) response {
@@ -57,7 +58,7 @@ func refused(info sema.Info, deadlock *sema.Deadlock) response {
 		Holder: info.Owner, HolderToken: token(info.Token),
 		HolderTimeout: duration(info.Timeout), HolderExpiresAt: info.ExpiresAt.UTC(),
 		HolderCreatedAt: info.CreatedAt.UTC(), HolderUpdatedAt: info.UpdatedAt.UTC(),
-		Waiting: info.Waiting, Cutoff: cutoffToJSON(info), WaitingFor: info.WaitingFor()}
+		Waiting: info.Waiting, Cutoff: cutoffToJSON(info), WaitingFor: info.WaitingFor(), Limit: LimitToJSON(info.Limit())}
 	if deadlock != nil {
 		shown := DeadlockToJSON(*deadlock)
 		body.Deadlock = &shown

@@ -176,7 +176,7 @@ func documentedType(t reflect.Type) string {
 	switch {
 	case t == reflect.TypeFor[token]():
 		return "string"
-	case t.Kind() == reflect.Int, t.Kind() == reflect.Uint64:
+	case t == reflect.TypeFor[*int](), t.Kind() == reflect.Int, t.Kind() == reflect.Uint64:
 		return "integer"
 	case t.Kind() == reflect.Bool:
 		return "boolean"
@@ -200,6 +200,7 @@ func TestDocumentHasTheResponseFields(t *testing.T) {
 		"HistoryGap": gapJSON{}, "Ranking": RankingJSON{}, "Usage": rankedJSON{},
 		"BatchCall": batchCall{}, "BatchResults": batchJSON{}, "BatchResult": resultJSON{},
 		"Deadlocks": deadlocksJSON{}, "Deadlock": DeadlockJSON{}, "DeadlockWaiter": deadlockWaiterJSON{},
+		"StoredLimit": LimitJSON{}, "StoredLimits": limitsJSON{}, "LimitChange": limitChangeJSON{},
 	} {
 		want := slices.Sorted(maps.Keys(d.Components.Schemas[name].Properties))
 		var got, required []string
@@ -237,6 +238,8 @@ func checkDocumentedErrors(h *harness) {
 		{"POST", "/v1/release", "", `{"name": "a", "token": "1"}`, []error{sema.ErrNotFound, sema.ErrAttemptFinished, sema.ErrUpgrading}},
 		{"POST", "/v1/force-release", "", `{"name": "a", "token": "1"}`, []error{sema.ErrAttemptFinished, sema.ErrUpgrading}},
 		{"POST", "/v1/revoke", "", `{"name": "a", "token": "1"}`, []error{sema.ErrAttemptFinished}},
+		{"POST", "/v1/limit", "", `{"name": "a", "limit": 1}`, []error{sema.ErrNotFound, sema.ErrNotHeld, sema.ErrAttemptFinished}},
+		{"GET", "/v1/limits", "", "", []error{sema.ErrNotFound, sema.ErrNotHeld, sema.ErrAttemptFinished, sema.ErrOutcomeUnknown}},
 		{"GET", "/v1/get", "?name=a", "", []error{sema.ErrNotFound, sema.ErrNotHeld, sema.ErrAttemptFinished, sema.ErrUpgrading, sema.ErrOutcomeUnknown}},
 		{"GET", "/v1/list", "", "", []error{sema.ErrNotFound, sema.ErrNotHeld, sema.ErrAttemptFinished, sema.ErrUpgrading, sema.ErrOutcomeUnknown}},
 		{"GET", "/v1/history", "", "", []error{sema.ErrNotFound, sema.ErrNotHeld, sema.ErrAttemptFinished, sema.ErrOutcomeUnknown}},

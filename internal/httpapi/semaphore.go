@@ -18,6 +18,8 @@ type semaphoreJSON struct {
 	PermitsInUse int `json:"permitsInUse,omitempty"`
 	PermitLimit  int `json:"permitLimit,omitempty"`
 
+	Limit *LimitJSON `json:"limit,omitempty"`
+
 	Reservations []reservationJSON `json:"reservations,omitempty"` // oldest first; may be truncated
 	Reserved     int               `json:"reserved,omitempty"`     // total number of reservations
 }
@@ -89,7 +91,8 @@ func reservationToJSON(r sema.Reservation) reservationJSON {
 func SemaphoreToJSON(s sema.Semaphore) any { return semaphoreToJSON(s) }
 
 func semaphoreToJSON(s sema.Semaphore) semaphoreJSON {
-	out := semaphoreJSON{Name: s.Name, Holders: []holderJSON{}, Holding: s.Holding, Waiting: s.Waiting, Reserved: s.Reserved}
+	out := semaphoreJSON{Name: s.Name, Holders: []holderJSON{}, Holding: s.Holding, Waiting: s.Waiting, Reserved: s.Reserved,
+		Limit: LimitToJSON(s.Limit)}
 	if len(s.Holders) > 0 {
 		out.PermitsInUse, out.PermitLimit = s.Holders[0].PermitUsage()
 	}
@@ -110,10 +113,11 @@ func semaphoreToJSON(s sema.Semaphore) semaphoreJSON {
 // truncated list, and may be empty if info is the only holder.
 func semaphoreOf(info sema.Info, holders []sema.Info, line []sema.Ticket) sema.Semaphore {
 	if info.Token == 0 { // no holder
-		return sema.Semaphore{Name: info.Name, Line: line, Waiting: info.Waiting}
+		return sema.Semaphore{Name: info.Name, Line: line, Waiting: info.Waiting, Limit: info.Limit()}
 	}
 	if len(holders) == 0 {
 		holders = []sema.Info{info}
 	}
-	return sema.Semaphore{Name: info.Name, Holders: holders, Holding: max(1, info.Sharing().Holders), Line: line, Waiting: info.Waiting}
+	return sema.Semaphore{Name: info.Name, Holders: holders, Holding: max(1, info.Sharing().Holders), Line: line, Waiting: info.Waiting,
+		Limit: info.Limit()}
 }

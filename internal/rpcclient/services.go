@@ -16,6 +16,7 @@ type Services interface {
 	semav1.SemaClient
 	semav1.ForceClient
 	semav1.HistorianClient
+	semav1.LimiterClient
 	semav1.RevokerClient
 	semav1.SwapperClient
 	semav1.WatcherClient
@@ -29,6 +30,7 @@ func NewServices(conn grpc.ClientConnInterface) Services {
 		SemaClient:      semav1.NewSemaClient(conn),
 		ForceClient:     semav1.NewForceClient(conn),
 		HistorianClient: semav1.NewHistorianClient(conn),
+		LimiterClient:   semav1.NewLimiterClient(conn),
 		RevokerClient:   semav1.NewRevokerClient(conn),
 		SwapperClient:   semav1.NewSwapperClient(conn),
 		WatcherClient:   semav1.NewWatcherClient(conn),
@@ -40,6 +42,7 @@ type remoteServices struct {
 	semav1.SemaClient
 	semav1.ForceClient
 	semav1.HistorianClient
+	semav1.LimiterClient
 	semav1.RevokerClient
 	semav1.SwapperClient
 	semav1.WatcherClient

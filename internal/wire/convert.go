@@ -41,6 +41,7 @@ func (m *infoMessage) set(info *sema.Info) *semav1.Info {
 	if info.HasDetails() {
 		m.info.Cutoff = cutoffToWire(info.Cutoff())
 		m.info.WaitingFor = info.WaitingFor()
+		m.info.Limit = storedLimitToWire(info.Limit())
 	}
 	return &m.info
 }
@@ -82,6 +83,9 @@ func InfoFromWire(m *semav1.Info) sema.Info {
 	}
 	if m.GetWaitingFor() != "" {
 		info.SetWaitingFor(m.GetWaitingFor())
+	}
+	if m.GetLimit() != nil {
+		info.SetLimit(storedLimitFromWire(m.GetLimit()))
 	}
 	return info
 }
@@ -344,6 +348,7 @@ func StatusToWire(st sema.ClusterStatus) *semav1.StatusResponse {
 		m.Nodes = append(m.Nodes, &semav1.Node{Id: n.ID, RaftAddr: n.RaftAddr, GrpcAddr: n.GRPCAddr, Leader: n.Leader,
 			State: n.State, Term: n.Term, CommitIndex: n.CommitIndex, AppliedIndex: n.AppliedIndex, Error: n.Err,
 			Member: n.Member, Voter: n.Voter, Room: roomToWire(n.Room), Access: n.Access, Idle: n.Idle, SlowDisk: n.SlowDisk,
+			LimitedNames: uint32(n.LimitedNames), PausedNames: uint32(n.PausedNames),
 			Version: n.Version, Level: uint32(n.Level), MaxLevel: uint32(n.MaxLevel), Warnings: strings.FieldsFunc(n.Warnings, func(r rune) bool { return r == '\n' })})
 	}
 	return m
@@ -357,7 +362,7 @@ func StatusFromWire(m *semav1.StatusResponse) sema.ClusterStatus {
 			State: n.GetState(), Term: n.GetTerm(), CommitIndex: n.GetCommitIndex(), AppliedIndex: n.GetAppliedIndex(),
 			Err: n.GetError(), Member: n.GetMember(), Voter: n.GetVoter(), Room: roomFromWire(n.GetRoom()), Access: n.GetAccess(),
 			Version: n.GetVersion(), Level: int(n.GetLevel()), MaxLevel: int(n.GetMaxLevel()), Idle: n.GetIdle(),
-			SlowDisk: n.GetSlowDisk(),
+			SlowDisk: n.GetSlowDisk(), LimitedNames: int(n.GetLimitedNames()), PausedNames: int(n.GetPausedNames()),
 			Warnings: strings.Join(n.GetWarnings(), "\n")})
 	}
 	return st

@@ -339,7 +339,10 @@ type Info struct {
 	Cutoff *Cutoff `protobuf:"bytes,12,opt,name=cutoff,proto3" json:"cutoff,omitempty"`
 	// Set if the semaphore has no holder but is reserved by a waiting multi-lock: the name for which
 	// that request is queued. owner and created_at then describe the waiter, and token is 0.
-	WaitingFor    string `protobuf:"bytes,13,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
+	// For a paused name without a holder, it is "(paused)", and they describe the limit.
+	WaitingFor string `protobuf:"bytes,13,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
+	// Set in reads, refusals and queue positions if an operator has limited the name.
+	Limit         *StoredLimit `protobuf:"bytes,14,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -465,6 +468,84 @@ func (x *Info) GetWaitingFor() string {
 	return ""
 }
 
+func (x *Info) GetLimit() *StoredLimit {
+	if x != nil {
+		return x.Limit
+	}
+	return nil
+}
+
+// StoredLimit is a permit limit that an operator has set. It applies in addition to those in Terms. A
+// name with the limit 0 is paused: it stays in use, with a reservation that waits for "(paused)".
+type StoredLimit struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Permits uint32                 `protobuf:"varint,2,opt,name=permits,proto3" json:"permits,omitempty"`
+	// "somebody else" if the caller may not read the name.
+	Owner         string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
+	Since         *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoredLimit) Reset() {
+	*x = StoredLimit{}
+	mi := &file_sema_v1_sema_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredLimit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredLimit) ProtoMessage() {}
+
+func (x *StoredLimit) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_v1_sema_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredLimit.ProtoReflect.Descriptor instead.
+func (*StoredLimit) Descriptor() ([]byte, []int) {
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *StoredLimit) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *StoredLimit) GetPermits() uint32 {
+	if x != nil {
+		return x.Permits
+	}
+	return 0
+}
+
+func (x *StoredLimit) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *StoredLimit) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
 // Cutoff describes when the cluster stops renewing a lock. It never shortens a lease: the lock lasts
 // until it is released or the TTL of its last renewal has passed. A holder must stop its work as soon as
 // it sees CUTOFF_REASON_REVOKED, and when renewable_for has passed. It may renew until it is rejected.
@@ -481,7 +562,7 @@ type Cutoff struct {
 
 func (x *Cutoff) Reset() {
 	*x = Cutoff{}
-	mi := &file_sema_v1_sema_proto_msgTypes[1]
+	mi := &file_sema_v1_sema_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -493,7 +574,7 @@ func (x *Cutoff) String() string {
 func (*Cutoff) ProtoMessage() {}
 
 func (x *Cutoff) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[1]
+	mi := &file_sema_v1_sema_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -506,7 +587,7 @@ func (x *Cutoff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cutoff.ProtoReflect.Descriptor instead.
 func (*Cutoff) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{1}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Cutoff) GetReason() CutoffReason {
@@ -560,7 +641,7 @@ type Terms struct {
 
 func (x *Terms) Reset() {
 	*x = Terms{}
-	mi := &file_sema_v1_sema_proto_msgTypes[2]
+	mi := &file_sema_v1_sema_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -572,7 +653,7 @@ func (x *Terms) String() string {
 func (*Terms) ProtoMessage() {}
 
 func (x *Terms) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[2]
+	mi := &file_sema_v1_sema_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -585,7 +666,7 @@ func (x *Terms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Terms.ProtoReflect.Descriptor instead.
 func (*Terms) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{2}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Terms) GetTimeout() *durationpb.Duration {
@@ -648,7 +729,7 @@ type ExtraTerms struct {
 
 func (x *ExtraTerms) Reset() {
 	*x = ExtraTerms{}
-	mi := &file_sema_v1_sema_proto_msgTypes[3]
+	mi := &file_sema_v1_sema_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -660,7 +741,7 @@ func (x *ExtraTerms) String() string {
 func (*ExtraTerms) ProtoMessage() {}
 
 func (x *ExtraTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[3]
+	mi := &file_sema_v1_sema_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -673,7 +754,7 @@ func (x *ExtraTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtraTerms.ProtoReflect.Descriptor instead.
 func (*ExtraTerms) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{3}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ExtraTerms) GetTimeout() *durationpb.Duration {
@@ -711,7 +792,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_sema_v1_sema_proto_msgTypes[4]
+	mi := &file_sema_v1_sema_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -723,7 +804,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[4]
+	mi := &file_sema_v1_sema_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -736,7 +817,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{4}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Part) GetName() string {
@@ -783,7 +864,7 @@ type Reservation struct {
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_sema_v1_sema_proto_msgTypes[5]
+	mi := &file_sema_v1_sema_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -795,7 +876,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[5]
+	mi := &file_sema_v1_sema_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -808,7 +889,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{5}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Reservation) GetOwner() string {
@@ -868,7 +949,7 @@ type Sharing struct {
 
 func (x *Sharing) Reset() {
 	*x = Sharing{}
-	mi := &file_sema_v1_sema_proto_msgTypes[6]
+	mi := &file_sema_v1_sema_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -880,7 +961,7 @@ func (x *Sharing) String() string {
 func (*Sharing) ProtoMessage() {}
 
 func (x *Sharing) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[6]
+	mi := &file_sema_v1_sema_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -893,7 +974,7 @@ func (x *Sharing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sharing.ProtoReflect.Descriptor instead.
 func (*Sharing) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{6}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Sharing) GetTerms() *Terms {
@@ -976,7 +1057,7 @@ type Ticket struct {
 
 func (x *Ticket) Reset() {
 	*x = Ticket{}
-	mi := &file_sema_v1_sema_proto_msgTypes[7]
+	mi := &file_sema_v1_sema_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -988,7 +1069,7 @@ func (x *Ticket) String() string {
 func (*Ticket) ProtoMessage() {}
 
 func (x *Ticket) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[7]
+	mi := &file_sema_v1_sema_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1001,7 +1082,7 @@ func (x *Ticket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ticket.ProtoReflect.Descriptor instead.
 func (*Ticket) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{7}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Ticket) GetPosition() uint32 {
@@ -1075,7 +1156,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_sema_v1_sema_proto_msgTypes[8]
+	mi := &file_sema_v1_sema_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1087,7 +1168,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[8]
+	mi := &file_sema_v1_sema_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1100,7 +1181,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{8}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Attempt) GetClient() []byte {
@@ -1148,7 +1229,7 @@ type AcquireRequest struct {
 
 func (x *AcquireRequest) Reset() {
 	*x = AcquireRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[9]
+	mi := &file_sema_v1_sema_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1160,7 +1241,7 @@ func (x *AcquireRequest) String() string {
 func (*AcquireRequest) ProtoMessage() {}
 
 func (x *AcquireRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[9]
+	mi := &file_sema_v1_sema_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1173,7 +1254,7 @@ func (x *AcquireRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireRequest.ProtoReflect.Descriptor instead.
 func (*AcquireRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{9}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AcquireRequest) GetName() string {
@@ -1220,7 +1301,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[10]
+	mi := &file_sema_v1_sema_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1232,7 +1313,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[10]
+	mi := &file_sema_v1_sema_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1245,7 +1326,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{10}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AcquireResponse) GetInfo() *Info {
@@ -1277,7 +1358,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[11]
+	mi := &file_sema_v1_sema_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1289,7 +1370,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[11]
+	mi := &file_sema_v1_sema_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1302,7 +1383,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{11}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WaitRequest) GetName() string {
@@ -1367,7 +1448,7 @@ type EnclosingLock struct {
 
 func (x *EnclosingLock) Reset() {
 	*x = EnclosingLock{}
-	mi := &file_sema_v1_sema_proto_msgTypes[12]
+	mi := &file_sema_v1_sema_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1379,7 +1460,7 @@ func (x *EnclosingLock) String() string {
 func (*EnclosingLock) ProtoMessage() {}
 
 func (x *EnclosingLock) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[12]
+	mi := &file_sema_v1_sema_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1392,7 +1473,7 @@ func (x *EnclosingLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnclosingLock.ProtoReflect.Descriptor instead.
 func (*EnclosingLock) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{12}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *EnclosingLock) GetName() string {
@@ -1434,7 +1515,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[13]
+	mi := &file_sema_v1_sema_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1527,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[13]
+	mi := &file_sema_v1_sema_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +1540,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{13}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WaitResponse) GetPosition() uint32 {
@@ -1502,7 +1583,7 @@ type Deadlock struct {
 
 func (x *Deadlock) Reset() {
 	*x = Deadlock{}
-	mi := &file_sema_v1_sema_proto_msgTypes[14]
+	mi := &file_sema_v1_sema_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1514,7 +1595,7 @@ func (x *Deadlock) String() string {
 func (*Deadlock) ProtoMessage() {}
 
 func (x *Deadlock) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[14]
+	mi := &file_sema_v1_sema_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1527,7 +1608,7 @@ func (x *Deadlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deadlock.ProtoReflect.Descriptor instead.
 func (*Deadlock) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{14}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Deadlock) GetSince() *timestamppb.Timestamp {
@@ -1556,7 +1637,7 @@ type DeadlockWaiter struct {
 
 func (x *DeadlockWaiter) Reset() {
 	*x = DeadlockWaiter{}
-	mi := &file_sema_v1_sema_proto_msgTypes[15]
+	mi := &file_sema_v1_sema_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1568,7 +1649,7 @@ func (x *DeadlockWaiter) String() string {
 func (*DeadlockWaiter) ProtoMessage() {}
 
 func (x *DeadlockWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[15]
+	mi := &file_sema_v1_sema_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1581,7 +1662,7 @@ func (x *DeadlockWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadlockWaiter.ProtoReflect.Descriptor instead.
 func (*DeadlockWaiter) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{15}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeadlockWaiter) GetOwner() string {
@@ -1617,7 +1698,7 @@ type TouchRequest struct {
 
 func (x *TouchRequest) Reset() {
 	*x = TouchRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[16]
+	mi := &file_sema_v1_sema_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1629,7 +1710,7 @@ func (x *TouchRequest) String() string {
 func (*TouchRequest) ProtoMessage() {}
 
 func (x *TouchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[16]
+	mi := &file_sema_v1_sema_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1642,7 +1723,7 @@ func (x *TouchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchRequest.ProtoReflect.Descriptor instead.
 func (*TouchRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{16}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TouchRequest) GetName() string {
@@ -1678,7 +1759,7 @@ type TouchResponse struct {
 
 func (x *TouchResponse) Reset() {
 	*x = TouchResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[17]
+	mi := &file_sema_v1_sema_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1690,7 +1771,7 @@ func (x *TouchResponse) String() string {
 func (*TouchResponse) ProtoMessage() {}
 
 func (x *TouchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[17]
+	mi := &file_sema_v1_sema_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1703,7 +1784,7 @@ func (x *TouchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchResponse.ProtoReflect.Descriptor instead.
 func (*TouchResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{17}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TouchResponse) GetInfo() *Info {
@@ -1725,7 +1806,7 @@ type TouchAllRequest struct {
 
 func (x *TouchAllRequest) Reset() {
 	*x = TouchAllRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[18]
+	mi := &file_sema_v1_sema_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1737,7 +1818,7 @@ func (x *TouchAllRequest) String() string {
 func (*TouchAllRequest) ProtoMessage() {}
 
 func (x *TouchAllRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[18]
+	mi := &file_sema_v1_sema_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1750,7 +1831,7 @@ func (x *TouchAllRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchAllRequest.ProtoReflect.Descriptor instead.
 func (*TouchAllRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{18}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TouchAllRequest) GetHolds() []*Hold {
@@ -1778,7 +1859,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_sema_v1_sema_proto_msgTypes[19]
+	mi := &file_sema_v1_sema_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1790,7 +1871,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[19]
+	mi := &file_sema_v1_sema_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1803,7 +1884,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{19}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Hold) GetName() string {
@@ -1830,7 +1911,7 @@ type TouchAllResponse struct {
 
 func (x *TouchAllResponse) Reset() {
 	*x = TouchAllResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[20]
+	mi := &file_sema_v1_sema_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1842,7 +1923,7 @@ func (x *TouchAllResponse) String() string {
 func (*TouchAllResponse) ProtoMessage() {}
 
 func (x *TouchAllResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[20]
+	mi := &file_sema_v1_sema_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1855,7 +1936,7 @@ func (x *TouchAllResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchAllResponse.ProtoReflect.Descriptor instead.
 func (*TouchAllResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{20}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TouchAllResponse) GetOutcomes() []*TouchOutcome {
@@ -1882,7 +1963,7 @@ type TouchOutcome struct {
 
 func (x *TouchOutcome) Reset() {
 	*x = TouchOutcome{}
-	mi := &file_sema_v1_sema_proto_msgTypes[21]
+	mi := &file_sema_v1_sema_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1894,7 +1975,7 @@ func (x *TouchOutcome) String() string {
 func (*TouchOutcome) ProtoMessage() {}
 
 func (x *TouchOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[21]
+	mi := &file_sema_v1_sema_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1907,7 +1988,7 @@ func (x *TouchOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchOutcome.ProtoReflect.Descriptor instead.
 func (*TouchOutcome) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{21}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TouchOutcome) GetError() ErrorCode {
@@ -1957,7 +2038,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[22]
+	mi := &file_sema_v1_sema_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1969,7 +2050,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[22]
+	mi := &file_sema_v1_sema_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1982,7 +2063,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{22}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReleaseRequest) GetName() string {
@@ -2016,7 +2097,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[23]
+	mi := &file_sema_v1_sema_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2028,7 +2109,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[23]
+	mi := &file_sema_v1_sema_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2041,7 +2122,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{23}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReleaseResponse) GetReleased() bool {
@@ -2063,7 +2144,7 @@ type ForceReleaseRequest struct {
 
 func (x *ForceReleaseRequest) Reset() {
 	*x = ForceReleaseRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[24]
+	mi := &file_sema_v1_sema_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2075,7 +2156,7 @@ func (x *ForceReleaseRequest) String() string {
 func (*ForceReleaseRequest) ProtoMessage() {}
 
 func (x *ForceReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[24]
+	mi := &file_sema_v1_sema_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2088,7 +2169,7 @@ func (x *ForceReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ForceReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{24}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ForceReleaseRequest) GetName() string {
@@ -2115,7 +2196,7 @@ type ForceReleaseResponse struct {
 
 func (x *ForceReleaseResponse) Reset() {
 	*x = ForceReleaseResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[25]
+	mi := &file_sema_v1_sema_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2127,7 +2208,7 @@ func (x *ForceReleaseResponse) String() string {
 func (*ForceReleaseResponse) ProtoMessage() {}
 
 func (x *ForceReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[25]
+	mi := &file_sema_v1_sema_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2140,7 +2221,7 @@ func (x *ForceReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ForceReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{25}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ForceReleaseResponse) GetInfo() *Info {
@@ -2161,7 +2242,7 @@ type SwapRequest struct {
 
 func (x *SwapRequest) Reset() {
 	*x = SwapRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[26]
+	mi := &file_sema_v1_sema_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2173,7 +2254,7 @@ func (x *SwapRequest) String() string {
 func (*SwapRequest) ProtoMessage() {}
 
 func (x *SwapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[26]
+	mi := &file_sema_v1_sema_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2186,7 +2267,7 @@ func (x *SwapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwapRequest.ProtoReflect.Descriptor instead.
 func (*SwapRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{26}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SwapRequest) GetSteps() []*SwapStep {
@@ -2223,7 +2304,7 @@ type SwapStep struct {
 
 func (x *SwapStep) Reset() {
 	*x = SwapStep{}
-	mi := &file_sema_v1_sema_proto_msgTypes[27]
+	mi := &file_sema_v1_sema_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2235,7 +2316,7 @@ func (x *SwapStep) String() string {
 func (*SwapStep) ProtoMessage() {}
 
 func (x *SwapStep) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[27]
+	mi := &file_sema_v1_sema_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2248,7 +2329,7 @@ func (x *SwapStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwapStep.ProtoReflect.Descriptor instead.
 func (*SwapStep) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{27}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SwapStep) GetName() string {
@@ -2306,7 +2387,7 @@ type SwapResponse struct {
 
 func (x *SwapResponse) Reset() {
 	*x = SwapResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[28]
+	mi := &file_sema_v1_sema_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2318,7 +2399,7 @@ func (x *SwapResponse) String() string {
 func (*SwapResponse) ProtoMessage() {}
 
 func (x *SwapResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[28]
+	mi := &file_sema_v1_sema_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2331,7 +2412,7 @@ func (x *SwapResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwapResponse.ProtoReflect.Descriptor instead.
 func (*SwapResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{28}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SwapResponse) GetApplied() bool {
@@ -2367,7 +2448,7 @@ type KeyState struct {
 
 func (x *KeyState) Reset() {
 	*x = KeyState{}
-	mi := &file_sema_v1_sema_proto_msgTypes[29]
+	mi := &file_sema_v1_sema_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2379,7 +2460,7 @@ func (x *KeyState) String() string {
 func (*KeyState) ProtoMessage() {}
 
 func (x *KeyState) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[29]
+	mi := &file_sema_v1_sema_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2392,7 +2473,7 @@ func (x *KeyState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyState.ProtoReflect.Descriptor instead.
 func (*KeyState) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{29}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *KeyState) GetToken() uint64 {
@@ -2449,7 +2530,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[30]
+	mi := &file_sema_v1_sema_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2461,7 +2542,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[30]
+	mi := &file_sema_v1_sema_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2474,7 +2555,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{30}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetRequest) GetName() string {
@@ -2542,7 +2623,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[31]
+	mi := &file_sema_v1_sema_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2554,7 +2635,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[31]
+	mi := &file_sema_v1_sema_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2567,7 +2648,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{31}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetResponse) GetInfo() *Info {
@@ -2650,7 +2731,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[32]
+	mi := &file_sema_v1_sema_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2662,7 +2743,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[32]
+	mi := &file_sema_v1_sema_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2675,7 +2756,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{32}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListRequest) GetPrefix() string {
@@ -2747,7 +2828,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[33]
+	mi := &file_sema_v1_sema_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2759,7 +2840,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[33]
+	mi := &file_sema_v1_sema_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2772,7 +2853,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{33}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListResponse) GetInfos() []*Info {
@@ -2820,7 +2901,7 @@ type Reservations struct {
 
 func (x *Reservations) Reset() {
 	*x = Reservations{}
-	mi := &file_sema_v1_sema_proto_msgTypes[34]
+	mi := &file_sema_v1_sema_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2832,7 +2913,7 @@ func (x *Reservations) String() string {
 func (*Reservations) ProtoMessage() {}
 
 func (x *Reservations) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[34]
+	mi := &file_sema_v1_sema_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2845,7 +2926,7 @@ func (x *Reservations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservations.ProtoReflect.Descriptor instead.
 func (*Reservations) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{34}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Reservations) GetName() string {
@@ -2872,7 +2953,7 @@ type Holders struct {
 
 func (x *Holders) Reset() {
 	*x = Holders{}
-	mi := &file_sema_v1_sema_proto_msgTypes[35]
+	mi := &file_sema_v1_sema_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2884,7 +2965,7 @@ func (x *Holders) String() string {
 func (*Holders) ProtoMessage() {}
 
 func (x *Holders) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[35]
+	mi := &file_sema_v1_sema_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2897,7 +2978,7 @@ func (x *Holders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holders.ProtoReflect.Descriptor instead.
 func (*Holders) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{35}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Holders) GetName() string {
@@ -2924,7 +3005,7 @@ type Line struct {
 
 func (x *Line) Reset() {
 	*x = Line{}
-	mi := &file_sema_v1_sema_proto_msgTypes[36]
+	mi := &file_sema_v1_sema_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2936,7 +3017,7 @@ func (x *Line) String() string {
 func (*Line) ProtoMessage() {}
 
 func (x *Line) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[36]
+	mi := &file_sema_v1_sema_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2949,7 +3030,7 @@ func (x *Line) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Line.ProtoReflect.Descriptor instead.
 func (*Line) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{36}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Line) GetName() string {
@@ -2976,7 +3057,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[37]
+	mi := &file_sema_v1_sema_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2988,7 +3069,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[37]
+	mi := &file_sema_v1_sema_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3001,7 +3082,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{37}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *StatusRequest) GetNodeOnly() bool {
@@ -3024,7 +3105,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[38]
+	mi := &file_sema_v1_sema_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3036,7 +3117,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[38]
+	mi := &file_sema_v1_sema_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3049,7 +3130,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{38}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *StatusResponse) GetClusterId() string {
@@ -3112,14 +3193,17 @@ type Node struct {
 	// False if the load is unknown. Only embedded nodes measure it.
 	Idle bool `protobuf:"varint,18,opt,name=idle,proto3" json:"idle,omitempty"`
 	// True if a recent write on the node was too slow for a leader.
-	SlowDisk      bool `protobuf:"varint,19,opt,name=slow_disk,json=slowDisk,proto3" json:"slow_disk,omitempty"`
+	SlowDisk bool `protobuf:"varint,19,opt,name=slow_disk,json=slowDisk,proto3" json:"slow_disk,omitempty"`
+	// The numbers of names with a positive limit and with the limit 0 in the node's state.
+	LimitedNames  uint32 `protobuf:"varint,20,opt,name=limited_names,json=limitedNames,proto3" json:"limited_names,omitempty"`
+	PausedNames   uint32 `protobuf:"varint,21,opt,name=paused_names,json=pausedNames,proto3" json:"paused_names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_sema_v1_sema_proto_msgTypes[39]
+	mi := &file_sema_v1_sema_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3131,7 +3215,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[39]
+	mi := &file_sema_v1_sema_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3144,7 +3228,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{39}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Node) GetId() string {
@@ -3280,6 +3364,20 @@ func (x *Node) GetSlowDisk() bool {
 	return false
 }
 
+func (x *Node) GetLimitedNames() uint32 {
+	if x != nil {
+		return x.LimitedNames
+	}
+	return 0
+}
+
+func (x *Node) GetPausedNames() uint32 {
+	if x != nil {
+		return x.PausedNames
+	}
+	return 0
+}
+
 // Room describes a node's capacity for locks and waiters.
 type Room struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3302,7 +3400,7 @@ type Room struct {
 
 func (x *Room) Reset() {
 	*x = Room{}
-	mi := &file_sema_v1_sema_proto_msgTypes[40]
+	mi := &file_sema_v1_sema_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3314,7 +3412,7 @@ func (x *Room) String() string {
 func (*Room) ProtoMessage() {}
 
 func (x *Room) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[40]
+	mi := &file_sema_v1_sema_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3327,7 +3425,7 @@ func (x *Room) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Room.ProtoReflect.Descriptor instead.
 func (*Room) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{40}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Room) GetState() uint64 {
@@ -3411,7 +3509,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[41]
+	mi := &file_sema_v1_sema_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3423,7 +3521,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[41]
+	mi := &file_sema_v1_sema_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3436,7 +3534,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{41}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -3505,7 +3603,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[42]
+	mi := &file_sema_v1_sema_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3517,7 +3615,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[42]
+	mi := &file_sema_v1_sema_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3530,7 +3628,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{42}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *JoinResponse) GetIndex() uint64 {
@@ -3549,7 +3647,7 @@ type FindMemberRequest struct {
 
 func (x *FindMemberRequest) Reset() {
 	*x = FindMemberRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[43]
+	mi := &file_sema_v1_sema_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3561,7 +3659,7 @@ func (x *FindMemberRequest) String() string {
 func (*FindMemberRequest) ProtoMessage() {}
 
 func (x *FindMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[43]
+	mi := &file_sema_v1_sema_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3574,7 +3672,7 @@ func (x *FindMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMemberRequest.ProtoReflect.Descriptor instead.
 func (*FindMemberRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{43}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *FindMemberRequest) GetId() string {
@@ -3594,7 +3692,7 @@ type FindMemberResponse struct {
 
 func (x *FindMemberResponse) Reset() {
 	*x = FindMemberResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[44]
+	mi := &file_sema_v1_sema_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3606,7 +3704,7 @@ func (x *FindMemberResponse) String() string {
 func (*FindMemberResponse) ProtoMessage() {}
 
 func (x *FindMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[44]
+	mi := &file_sema_v1_sema_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3619,7 +3717,7 @@ func (x *FindMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMemberResponse.ProtoReflect.Descriptor instead.
 func (*FindMemberResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{44}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *FindMemberResponse) GetMember() string {
@@ -3643,7 +3741,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[45]
+	mi := &file_sema_v1_sema_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3655,7 +3753,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[45]
+	mi := &file_sema_v1_sema_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3668,7 +3766,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{45}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -3700,7 +3798,7 @@ type RemoveResponse struct {
 
 func (x *RemoveResponse) Reset() {
 	*x = RemoveResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[46]
+	mi := &file_sema_v1_sema_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3712,7 +3810,7 @@ func (x *RemoveResponse) String() string {
 func (*RemoveResponse) ProtoMessage() {}
 
 func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[46]
+	mi := &file_sema_v1_sema_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3725,7 +3823,7 @@ func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveResponse.ProtoReflect.Descriptor instead.
 func (*RemoveResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{46}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{47}
 }
 
 type TransferLeadershipRequest struct {
@@ -3738,7 +3836,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[47]
+	mi := &file_sema_v1_sema_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3750,7 +3848,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[47]
+	mi := &file_sema_v1_sema_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3763,7 +3861,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{47}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *TransferLeadershipRequest) GetId() string {
@@ -3783,7 +3881,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[48]
+	mi := &file_sema_v1_sema_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3795,7 +3893,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[48]
+	mi := &file_sema_v1_sema_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3808,7 +3906,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{48}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *TransferLeadershipResponse) GetId() string {
@@ -3827,7 +3925,7 @@ type ExchangeRequest struct {
 
 func (x *ExchangeRequest) Reset() {
 	*x = ExchangeRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[49]
+	mi := &file_sema_v1_sema_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3839,7 +3937,7 @@ func (x *ExchangeRequest) String() string {
 func (*ExchangeRequest) ProtoMessage() {}
 
 func (x *ExchangeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[49]
+	mi := &file_sema_v1_sema_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3852,7 +3950,7 @@ func (x *ExchangeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExchangeRequest.ProtoReflect.Descriptor instead.
 func (*ExchangeRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{49}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ExchangeRequest) GetCalls() []*Call {
@@ -3893,7 +3991,7 @@ type Call struct {
 
 func (x *Call) Reset() {
 	*x = Call{}
-	mi := &file_sema_v1_sema_proto_msgTypes[50]
+	mi := &file_sema_v1_sema_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3905,7 +4003,7 @@ func (x *Call) String() string {
 func (*Call) ProtoMessage() {}
 
 func (x *Call) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[50]
+	mi := &file_sema_v1_sema_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3918,7 +4016,7 @@ func (x *Call) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call.ProtoReflect.Descriptor instead.
 func (*Call) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{50}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Call) GetId() uint64 {
@@ -4085,7 +4183,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_sema_v1_sema_proto_msgTypes[51]
+	mi := &file_sema_v1_sema_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4097,7 +4195,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[51]
+	mi := &file_sema_v1_sema_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4110,7 +4208,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{51}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{52}
 }
 
 // ChargedCall is a call that a follower forwards for an authenticated client. It wraps the request,
@@ -4135,7 +4233,7 @@ type ChargedCall struct {
 
 func (x *ChargedCall) Reset() {
 	*x = ChargedCall{}
-	mi := &file_sema_v1_sema_proto_msgTypes[52]
+	mi := &file_sema_v1_sema_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4147,7 +4245,7 @@ func (x *ChargedCall) String() string {
 func (*ChargedCall) ProtoMessage() {}
 
 func (x *ChargedCall) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[52]
+	mi := &file_sema_v1_sema_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4160,7 +4258,7 @@ func (x *ChargedCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChargedCall.ProtoReflect.Descriptor instead.
 func (*ChargedCall) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{52}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ChargedCall) GetAccount() []byte {
@@ -4282,7 +4380,7 @@ type ExchangeResponse struct {
 
 func (x *ExchangeResponse) Reset() {
 	*x = ExchangeResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[53]
+	mi := &file_sema_v1_sema_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4294,7 +4392,7 @@ func (x *ExchangeResponse) String() string {
 func (*ExchangeResponse) ProtoMessage() {}
 
 func (x *ExchangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[53]
+	mi := &file_sema_v1_sema_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4307,7 +4405,7 @@ func (x *ExchangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExchangeResponse.ProtoReflect.Descriptor instead.
 func (*ExchangeResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{53}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ExchangeResponse) GetAnswers() []*Answer {
@@ -4349,7 +4447,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_sema_v1_sema_proto_msgTypes[54]
+	mi := &file_sema_v1_sema_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4361,7 +4459,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[54]
+	mi := &file_sema_v1_sema_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4374,7 +4472,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{54}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Answer) GetId() uint64 {
@@ -4520,7 +4618,7 @@ type Leader struct {
 
 func (x *Leader) Reset() {
 	*x = Leader{}
-	mi := &file_sema_v1_sema_proto_msgTypes[55]
+	mi := &file_sema_v1_sema_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4532,7 +4630,7 @@ func (x *Leader) String() string {
 func (*Leader) ProtoMessage() {}
 
 func (x *Leader) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[55]
+	mi := &file_sema_v1_sema_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4545,7 +4643,7 @@ func (x *Leader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leader.ProtoReflect.Descriptor instead.
 func (*Leader) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{55}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Leader) GetId() string {
@@ -4589,7 +4687,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_sema_v1_sema_proto_msgTypes[56]
+	mi := &file_sema_v1_sema_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4601,7 +4699,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[56]
+	mi := &file_sema_v1_sema_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4614,7 +4712,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{56}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ErrorDetail) GetCode() ErrorCode {
@@ -4676,7 +4774,7 @@ type Full struct {
 
 func (x *Full) Reset() {
 	*x = Full{}
-	mi := &file_sema_v1_sema_proto_msgTypes[57]
+	mi := &file_sema_v1_sema_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4688,7 +4786,7 @@ func (x *Full) String() string {
 func (*Full) ProtoMessage() {}
 
 func (x *Full) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[57]
+	mi := &file_sema_v1_sema_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4701,7 +4799,7 @@ func (x *Full) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Full.ProtoReflect.Descriptor instead.
 func (*Full) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{57}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Full) GetOf() string {
@@ -4759,7 +4857,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_sema_v1_sema_proto_msgTypes[58]
+	mi := &file_sema_v1_sema_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4771,7 +4869,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[58]
+	mi := &file_sema_v1_sema_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4784,7 +4882,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{58}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Limit) GetOf() string {
@@ -4819,7 +4917,7 @@ type FieldViolation struct {
 
 func (x *FieldViolation) Reset() {
 	*x = FieldViolation{}
-	mi := &file_sema_v1_sema_proto_msgTypes[59]
+	mi := &file_sema_v1_sema_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4831,7 +4929,7 @@ func (x *FieldViolation) String() string {
 func (*FieldViolation) ProtoMessage() {}
 
 func (x *FieldViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[59]
+	mi := &file_sema_v1_sema_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4844,7 +4942,7 @@ func (x *FieldViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldViolation.ProtoReflect.Descriptor instead.
 func (*FieldViolation) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{59}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *FieldViolation) GetField() string {
@@ -4872,7 +4970,7 @@ var File_sema_v1_sema_proto protoreflect.FileDescriptor
 
 const file_sema_v1_sema_proto_rawDesc = "" +
 	"\n" +
-	"\x12sema/v1/sema.proto\x12\asema.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xff\x03\n" +
+	"\x12sema/v1/sema.proto\x12\asema.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xab\x04\n" +
 	"\x04Info\x12'\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x0f.sema.v1.StatusR\x06status\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -4891,7 +4989,13 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\aexpired\x18\v \x01(\bR\aexpired\x12'\n" +
 	"\x06cutoff\x18\f \x01(\v2\x0f.sema.v1.CutoffR\x06cutoff\x12\x1f\n" +
 	"\vwaiting_for\x18\r \x01(\tR\n" +
-	"waitingFor\"\xa3\x01\n" +
+	"waitingFor\x12*\n" +
+	"\x05limit\x18\x0e \x01(\v2\x14.sema.v1.StoredLimitR\x05limit\"\x83\x01\n" +
+	"\vStoredLimit\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\apermits\x18\x02 \x01(\rR\apermits\x12\x14\n" +
+	"\x05owner\x18\x03 \x01(\tR\x05owner\x120\n" +
+	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"\xa3\x01\n" +
 	"\x06Cutoff\x12-\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x15.sema.v1.CutoffReasonR\x06reason\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12>\n" +
@@ -5079,7 +5183,7 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x06access\x18\x03 \x03(\v2#.sema.v1.StatusResponse.AccessEntryR\x06access\x1a9\n" +
 	"\vAccessEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf3\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbb\x04\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\traft_addr\x18\x02 \x01(\tR\braftAddr\x12\x1b\n" +
@@ -5100,7 +5204,9 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\bwarnings\x18\x10 \x03(\tR\bwarnings\x12\x16\n" +
 	"\x06member\x18\x11 \x01(\tR\x06member\x12\x12\n" +
 	"\x04idle\x18\x12 \x01(\bR\x04idle\x12\x1b\n" +
-	"\tslow_disk\x18\x13 \x01(\bR\bslowDisk\"\xdf\x01\n" +
+	"\tslow_disk\x18\x13 \x01(\bR\bslowDisk\x12#\n" +
+	"\rlimited_names\x18\x14 \x01(\rR\flimitedNames\x12!\n" +
+	"\fpaused_names\x18\x15 \x01(\rR\vpausedNames\"\xdf\x01\n" +
 	"\x04Room\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\x04R\x05state\x12\x1d\n" +
 	"\n" +
@@ -5276,206 +5382,209 @@ func file_sema_v1_sema_proto_rawDescGZIP() []byte {
 }
 
 var file_sema_v1_sema_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_sema_v1_sema_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_sema_v1_sema_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_sema_v1_sema_proto_goTypes = []any{
 	(Status)(0),                        // 0: sema.v1.Status
 	(CutoffReason)(0),                  // 1: sema.v1.CutoffReason
 	(SwapAction)(0),                    // 2: sema.v1.SwapAction
 	(ErrorCode)(0),                     // 3: sema.v1.ErrorCode
 	(*Info)(nil),                       // 4: sema.v1.Info
-	(*Cutoff)(nil),                     // 5: sema.v1.Cutoff
-	(*Terms)(nil),                      // 6: sema.v1.Terms
-	(*ExtraTerms)(nil),                 // 7: sema.v1.ExtraTerms
-	(*Part)(nil),                       // 8: sema.v1.Part
-	(*Reservation)(nil),                // 9: sema.v1.Reservation
-	(*Sharing)(nil),                    // 10: sema.v1.Sharing
-	(*Ticket)(nil),                     // 11: sema.v1.Ticket
-	(*Attempt)(nil),                    // 12: sema.v1.Attempt
-	(*AcquireRequest)(nil),             // 13: sema.v1.AcquireRequest
-	(*AcquireResponse)(nil),            // 14: sema.v1.AcquireResponse
-	(*WaitRequest)(nil),                // 15: sema.v1.WaitRequest
-	(*EnclosingLock)(nil),              // 16: sema.v1.EnclosingLock
-	(*WaitResponse)(nil),               // 17: sema.v1.WaitResponse
-	(*Deadlock)(nil),                   // 18: sema.v1.Deadlock
-	(*DeadlockWaiter)(nil),             // 19: sema.v1.DeadlockWaiter
-	(*TouchRequest)(nil),               // 20: sema.v1.TouchRequest
-	(*TouchResponse)(nil),              // 21: sema.v1.TouchResponse
-	(*TouchAllRequest)(nil),            // 22: sema.v1.TouchAllRequest
-	(*Hold)(nil),                       // 23: sema.v1.Hold
-	(*TouchAllResponse)(nil),           // 24: sema.v1.TouchAllResponse
-	(*TouchOutcome)(nil),               // 25: sema.v1.TouchOutcome
-	(*ReleaseRequest)(nil),             // 26: sema.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),            // 27: sema.v1.ReleaseResponse
-	(*ForceReleaseRequest)(nil),        // 28: sema.v1.ForceReleaseRequest
-	(*ForceReleaseResponse)(nil),       // 29: sema.v1.ForceReleaseResponse
-	(*SwapRequest)(nil),                // 30: sema.v1.SwapRequest
-	(*SwapStep)(nil),                   // 31: sema.v1.SwapStep
-	(*SwapResponse)(nil),               // 32: sema.v1.SwapResponse
-	(*KeyState)(nil),                   // 33: sema.v1.KeyState
-	(*GetRequest)(nil),                 // 34: sema.v1.GetRequest
-	(*GetResponse)(nil),                // 35: sema.v1.GetResponse
-	(*ListRequest)(nil),                // 36: sema.v1.ListRequest
-	(*ListResponse)(nil),               // 37: sema.v1.ListResponse
-	(*Reservations)(nil),               // 38: sema.v1.Reservations
-	(*Holders)(nil),                    // 39: sema.v1.Holders
-	(*Line)(nil),                       // 40: sema.v1.Line
-	(*StatusRequest)(nil),              // 41: sema.v1.StatusRequest
-	(*StatusResponse)(nil),             // 42: sema.v1.StatusResponse
-	(*Node)(nil),                       // 43: sema.v1.Node
-	(*Room)(nil),                       // 44: sema.v1.Room
-	(*JoinRequest)(nil),                // 45: sema.v1.JoinRequest
-	(*JoinResponse)(nil),               // 46: sema.v1.JoinResponse
-	(*FindMemberRequest)(nil),          // 47: sema.v1.FindMemberRequest
-	(*FindMemberResponse)(nil),         // 48: sema.v1.FindMemberResponse
-	(*RemoveRequest)(nil),              // 49: sema.v1.RemoveRequest
-	(*RemoveResponse)(nil),             // 50: sema.v1.RemoveResponse
-	(*TransferLeadershipRequest)(nil),  // 51: sema.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 52: sema.v1.TransferLeadershipResponse
-	(*ExchangeRequest)(nil),            // 53: sema.v1.ExchangeRequest
-	(*Call)(nil),                       // 54: sema.v1.Call
-	(*Cancel)(nil),                     // 55: sema.v1.Cancel
-	(*ChargedCall)(nil),                // 56: sema.v1.ChargedCall
-	(*ExchangeResponse)(nil),           // 57: sema.v1.ExchangeResponse
-	(*Answer)(nil),                     // 58: sema.v1.Answer
-	(*Leader)(nil),                     // 59: sema.v1.Leader
-	(*ErrorDetail)(nil),                // 60: sema.v1.ErrorDetail
-	(*Full)(nil),                       // 61: sema.v1.Full
-	(*Limit)(nil),                      // 62: sema.v1.Limit
-	(*FieldViolation)(nil),             // 63: sema.v1.FieldViolation
-	nil,                                // 64: sema.v1.StatusResponse.AccessEntry
-	(*durationpb.Duration)(nil),        // 65: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 66: google.protobuf.Timestamp
+	(*StoredLimit)(nil),                // 5: sema.v1.StoredLimit
+	(*Cutoff)(nil),                     // 6: sema.v1.Cutoff
+	(*Terms)(nil),                      // 7: sema.v1.Terms
+	(*ExtraTerms)(nil),                 // 8: sema.v1.ExtraTerms
+	(*Part)(nil),                       // 9: sema.v1.Part
+	(*Reservation)(nil),                // 10: sema.v1.Reservation
+	(*Sharing)(nil),                    // 11: sema.v1.Sharing
+	(*Ticket)(nil),                     // 12: sema.v1.Ticket
+	(*Attempt)(nil),                    // 13: sema.v1.Attempt
+	(*AcquireRequest)(nil),             // 14: sema.v1.AcquireRequest
+	(*AcquireResponse)(nil),            // 15: sema.v1.AcquireResponse
+	(*WaitRequest)(nil),                // 16: sema.v1.WaitRequest
+	(*EnclosingLock)(nil),              // 17: sema.v1.EnclosingLock
+	(*WaitResponse)(nil),               // 18: sema.v1.WaitResponse
+	(*Deadlock)(nil),                   // 19: sema.v1.Deadlock
+	(*DeadlockWaiter)(nil),             // 20: sema.v1.DeadlockWaiter
+	(*TouchRequest)(nil),               // 21: sema.v1.TouchRequest
+	(*TouchResponse)(nil),              // 22: sema.v1.TouchResponse
+	(*TouchAllRequest)(nil),            // 23: sema.v1.TouchAllRequest
+	(*Hold)(nil),                       // 24: sema.v1.Hold
+	(*TouchAllResponse)(nil),           // 25: sema.v1.TouchAllResponse
+	(*TouchOutcome)(nil),               // 26: sema.v1.TouchOutcome
+	(*ReleaseRequest)(nil),             // 27: sema.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),            // 28: sema.v1.ReleaseResponse
+	(*ForceReleaseRequest)(nil),        // 29: sema.v1.ForceReleaseRequest
+	(*ForceReleaseResponse)(nil),       // 30: sema.v1.ForceReleaseResponse
+	(*SwapRequest)(nil),                // 31: sema.v1.SwapRequest
+	(*SwapStep)(nil),                   // 32: sema.v1.SwapStep
+	(*SwapResponse)(nil),               // 33: sema.v1.SwapResponse
+	(*KeyState)(nil),                   // 34: sema.v1.KeyState
+	(*GetRequest)(nil),                 // 35: sema.v1.GetRequest
+	(*GetResponse)(nil),                // 36: sema.v1.GetResponse
+	(*ListRequest)(nil),                // 37: sema.v1.ListRequest
+	(*ListResponse)(nil),               // 38: sema.v1.ListResponse
+	(*Reservations)(nil),               // 39: sema.v1.Reservations
+	(*Holders)(nil),                    // 40: sema.v1.Holders
+	(*Line)(nil),                       // 41: sema.v1.Line
+	(*StatusRequest)(nil),              // 42: sema.v1.StatusRequest
+	(*StatusResponse)(nil),             // 43: sema.v1.StatusResponse
+	(*Node)(nil),                       // 44: sema.v1.Node
+	(*Room)(nil),                       // 45: sema.v1.Room
+	(*JoinRequest)(nil),                // 46: sema.v1.JoinRequest
+	(*JoinResponse)(nil),               // 47: sema.v1.JoinResponse
+	(*FindMemberRequest)(nil),          // 48: sema.v1.FindMemberRequest
+	(*FindMemberResponse)(nil),         // 49: sema.v1.FindMemberResponse
+	(*RemoveRequest)(nil),              // 50: sema.v1.RemoveRequest
+	(*RemoveResponse)(nil),             // 51: sema.v1.RemoveResponse
+	(*TransferLeadershipRequest)(nil),  // 52: sema.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 53: sema.v1.TransferLeadershipResponse
+	(*ExchangeRequest)(nil),            // 54: sema.v1.ExchangeRequest
+	(*Call)(nil),                       // 55: sema.v1.Call
+	(*Cancel)(nil),                     // 56: sema.v1.Cancel
+	(*ChargedCall)(nil),                // 57: sema.v1.ChargedCall
+	(*ExchangeResponse)(nil),           // 58: sema.v1.ExchangeResponse
+	(*Answer)(nil),                     // 59: sema.v1.Answer
+	(*Leader)(nil),                     // 60: sema.v1.Leader
+	(*ErrorDetail)(nil),                // 61: sema.v1.ErrorDetail
+	(*Full)(nil),                       // 62: sema.v1.Full
+	(*Limit)(nil),                      // 63: sema.v1.Limit
+	(*FieldViolation)(nil),             // 64: sema.v1.FieldViolation
+	nil,                                // 65: sema.v1.StatusResponse.AccessEntry
+	(*durationpb.Duration)(nil),        // 66: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 67: google.protobuf.Timestamp
 }
 var file_sema_v1_sema_proto_depIdxs = []int32{
 	0,   // 0: sema.v1.Info.status:type_name -> sema.v1.Status
-	65,  // 1: sema.v1.Info.timeout:type_name -> google.protobuf.Duration
-	66,  // 2: sema.v1.Info.expires_at:type_name -> google.protobuf.Timestamp
-	66,  // 3: sema.v1.Info.created_at:type_name -> google.protobuf.Timestamp
-	66,  // 4: sema.v1.Info.updated_at:type_name -> google.protobuf.Timestamp
-	10,  // 5: sema.v1.Info.sharing:type_name -> sema.v1.Sharing
-	5,   // 6: sema.v1.Info.cutoff:type_name -> sema.v1.Cutoff
-	1,   // 7: sema.v1.Cutoff.reason:type_name -> sema.v1.CutoffReason
-	66,  // 8: sema.v1.Cutoff.at:type_name -> google.protobuf.Timestamp
-	65,  // 9: sema.v1.Cutoff.renewable_for:type_name -> google.protobuf.Duration
-	65,  // 10: sema.v1.Terms.timeout:type_name -> google.protobuf.Duration
-	65,  // 11: sema.v1.Terms.at_least:type_name -> google.protobuf.Duration
-	7,   // 12: sema.v1.Terms.extra:type_name -> sema.v1.ExtraTerms
-	65,  // 13: sema.v1.ExtraTerms.timeout:type_name -> google.protobuf.Duration
-	65,  // 14: sema.v1.ExtraTerms.at_most:type_name -> google.protobuf.Duration
-	8,   // 15: sema.v1.ExtraTerms.also:type_name -> sema.v1.Part
-	66,  // 16: sema.v1.Reservation.since:type_name -> google.protobuf.Timestamp
-	6,   // 17: sema.v1.Reservation.terms:type_name -> sema.v1.Terms
-	6,   // 18: sema.v1.Sharing.terms:type_name -> sema.v1.Terms
-	66,  // 19: sema.v1.Ticket.since:type_name -> google.protobuf.Timestamp
-	6,   // 20: sema.v1.Ticket.terms:type_name -> sema.v1.Terms
-	65,  // 21: sema.v1.AcquireRequest.timeout:type_name -> google.protobuf.Duration
-	12,  // 22: sema.v1.AcquireRequest.attempt:type_name -> sema.v1.Attempt
-	6,   // 23: sema.v1.AcquireRequest.terms:type_name -> sema.v1.Terms
-	4,   // 24: sema.v1.AcquireResponse.info:type_name -> sema.v1.Info
-	65,  // 25: sema.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
-	12,  // 26: sema.v1.WaitRequest.attempt:type_name -> sema.v1.Attempt
-	6,   // 27: sema.v1.WaitRequest.terms:type_name -> sema.v1.Terms
-	16,  // 28: sema.v1.WaitRequest.under:type_name -> sema.v1.EnclosingLock
-	4,   // 29: sema.v1.WaitResponse.info:type_name -> sema.v1.Info
-	4,   // 30: sema.v1.WaitResponse.holder:type_name -> sema.v1.Info
-	18,  // 31: sema.v1.WaitResponse.deadlock:type_name -> sema.v1.Deadlock
-	66,  // 32: sema.v1.Deadlock.since:type_name -> google.protobuf.Timestamp
-	19,  // 33: sema.v1.Deadlock.waiters:type_name -> sema.v1.DeadlockWaiter
-	12,  // 34: sema.v1.TouchRequest.attempt:type_name -> sema.v1.Attempt
-	4,   // 35: sema.v1.TouchResponse.info:type_name -> sema.v1.Info
-	23,  // 36: sema.v1.TouchAllRequest.holds:type_name -> sema.v1.Hold
-	12,  // 37: sema.v1.TouchAllRequest.attempt:type_name -> sema.v1.Attempt
-	25,  // 38: sema.v1.TouchAllResponse.outcomes:type_name -> sema.v1.TouchOutcome
-	3,   // 39: sema.v1.TouchOutcome.error:type_name -> sema.v1.ErrorCode
-	66,  // 40: sema.v1.TouchOutcome.expires_at:type_name -> google.protobuf.Timestamp
-	1,   // 41: sema.v1.TouchOutcome.cutoff:type_name -> sema.v1.CutoffReason
-	66,  // 42: sema.v1.TouchOutcome.created_at:type_name -> google.protobuf.Timestamp
-	12,  // 43: sema.v1.ReleaseRequest.attempt:type_name -> sema.v1.Attempt
-	4,   // 44: sema.v1.ForceReleaseResponse.info:type_name -> sema.v1.Info
-	31,  // 45: sema.v1.SwapRequest.steps:type_name -> sema.v1.SwapStep
-	12,  // 46: sema.v1.SwapRequest.attempt:type_name -> sema.v1.Attempt
-	2,   // 47: sema.v1.SwapStep.action:type_name -> sema.v1.SwapAction
-	33,  // 48: sema.v1.SwapResponse.keys:type_name -> sema.v1.KeyState
-	4,   // 49: sema.v1.GetResponse.info:type_name -> sema.v1.Info
-	11,  // 50: sema.v1.GetResponse.line:type_name -> sema.v1.Ticket
-	4,   // 51: sema.v1.GetResponse.holders:type_name -> sema.v1.Info
-	65,  // 52: sema.v1.GetResponse.expires_in:type_name -> google.protobuf.Duration
-	9,   // 53: sema.v1.GetResponse.reservations:type_name -> sema.v1.Reservation
-	18,  // 54: sema.v1.GetResponse.deadlocks:type_name -> sema.v1.Deadlock
-	4,   // 55: sema.v1.ListResponse.infos:type_name -> sema.v1.Info
-	40,  // 56: sema.v1.ListResponse.lines:type_name -> sema.v1.Line
-	39,  // 57: sema.v1.ListResponse.holders:type_name -> sema.v1.Holders
-	38,  // 58: sema.v1.ListResponse.reservations:type_name -> sema.v1.Reservations
-	9,   // 59: sema.v1.Reservations.reservations:type_name -> sema.v1.Reservation
-	4,   // 60: sema.v1.Holders.infos:type_name -> sema.v1.Info
-	11,  // 61: sema.v1.Line.tickets:type_name -> sema.v1.Ticket
-	43,  // 62: sema.v1.StatusResponse.nodes:type_name -> sema.v1.Node
-	64,  // 63: sema.v1.StatusResponse.access:type_name -> sema.v1.StatusResponse.AccessEntry
-	44,  // 64: sema.v1.Node.room:type_name -> sema.v1.Room
-	54,  // 65: sema.v1.ExchangeRequest.calls:type_name -> sema.v1.Call
-	13,  // 66: sema.v1.Call.acquire:type_name -> sema.v1.AcquireRequest
-	15,  // 67: sema.v1.Call.wait:type_name -> sema.v1.WaitRequest
-	20,  // 68: sema.v1.Call.touch:type_name -> sema.v1.TouchRequest
-	26,  // 69: sema.v1.Call.release:type_name -> sema.v1.ReleaseRequest
-	34,  // 70: sema.v1.Call.get:type_name -> sema.v1.GetRequest
-	55,  // 71: sema.v1.Call.cancel:type_name -> sema.v1.Cancel
-	56,  // 72: sema.v1.Call.charged:type_name -> sema.v1.ChargedCall
-	30,  // 73: sema.v1.Call.swap:type_name -> sema.v1.SwapRequest
-	13,  // 74: sema.v1.ChargedCall.acquire:type_name -> sema.v1.AcquireRequest
-	15,  // 75: sema.v1.ChargedCall.wait:type_name -> sema.v1.WaitRequest
-	20,  // 76: sema.v1.ChargedCall.touch:type_name -> sema.v1.TouchRequest
-	26,  // 77: sema.v1.ChargedCall.release:type_name -> sema.v1.ReleaseRequest
-	34,  // 78: sema.v1.ChargedCall.get:type_name -> sema.v1.GetRequest
-	30,  // 79: sema.v1.ChargedCall.swap:type_name -> sema.v1.SwapRequest
-	58,  // 80: sema.v1.ExchangeResponse.answers:type_name -> sema.v1.Answer
-	14,  // 81: sema.v1.Answer.acquire:type_name -> sema.v1.AcquireResponse
-	17,  // 82: sema.v1.Answer.wait:type_name -> sema.v1.WaitResponse
-	21,  // 83: sema.v1.Answer.touch:type_name -> sema.v1.TouchResponse
-	27,  // 84: sema.v1.Answer.release:type_name -> sema.v1.ReleaseResponse
-	35,  // 85: sema.v1.Answer.get:type_name -> sema.v1.GetResponse
-	32,  // 86: sema.v1.Answer.swap:type_name -> sema.v1.SwapResponse
-	3,   // 87: sema.v1.ErrorDetail.code:type_name -> sema.v1.ErrorCode
-	63,  // 88: sema.v1.ErrorDetail.violations:type_name -> sema.v1.FieldViolation
-	59,  // 89: sema.v1.ErrorDetail.leader:type_name -> sema.v1.Leader
-	62,  // 90: sema.v1.ErrorDetail.limit:type_name -> sema.v1.Limit
-	61,  // 91: sema.v1.ErrorDetail.full:type_name -> sema.v1.Full
-	1,   // 92: sema.v1.ErrorDetail.cutoff:type_name -> sema.v1.CutoffReason
-	65,  // 93: sema.v1.Limit.retry_after:type_name -> google.protobuf.Duration
-	13,  // 94: sema.v1.Sema.Acquire:input_type -> sema.v1.AcquireRequest
-	15,  // 95: sema.v1.Sema.Wait:input_type -> sema.v1.WaitRequest
-	20,  // 96: sema.v1.Sema.Touch:input_type -> sema.v1.TouchRequest
-	22,  // 97: sema.v1.Sema.TouchAll:input_type -> sema.v1.TouchAllRequest
-	26,  // 98: sema.v1.Sema.Release:input_type -> sema.v1.ReleaseRequest
-	28,  // 99: sema.v1.Sema.ForceRelease:input_type -> sema.v1.ForceReleaseRequest
-	34,  // 100: sema.v1.Sema.Get:input_type -> sema.v1.GetRequest
-	36,  // 101: sema.v1.Sema.List:input_type -> sema.v1.ListRequest
-	45,  // 102: sema.v1.Sema.Join:input_type -> sema.v1.JoinRequest
-	47,  // 103: sema.v1.Sema.FindMember:input_type -> sema.v1.FindMemberRequest
-	49,  // 104: sema.v1.Sema.Remove:input_type -> sema.v1.RemoveRequest
-	51,  // 105: sema.v1.Sema.TransferLeadership:input_type -> sema.v1.TransferLeadershipRequest
-	41,  // 106: sema.v1.Sema.Status:input_type -> sema.v1.StatusRequest
-	53,  // 107: sema.v1.Sema.Exchange:input_type -> sema.v1.ExchangeRequest
-	30,  // 108: sema.v1.Swapper.Swap:input_type -> sema.v1.SwapRequest
-	14,  // 109: sema.v1.Sema.Acquire:output_type -> sema.v1.AcquireResponse
-	17,  // 110: sema.v1.Sema.Wait:output_type -> sema.v1.WaitResponse
-	21,  // 111: sema.v1.Sema.Touch:output_type -> sema.v1.TouchResponse
-	24,  // 112: sema.v1.Sema.TouchAll:output_type -> sema.v1.TouchAllResponse
-	27,  // 113: sema.v1.Sema.Release:output_type -> sema.v1.ReleaseResponse
-	29,  // 114: sema.v1.Sema.ForceRelease:output_type -> sema.v1.ForceReleaseResponse
-	35,  // 115: sema.v1.Sema.Get:output_type -> sema.v1.GetResponse
-	37,  // 116: sema.v1.Sema.List:output_type -> sema.v1.ListResponse
-	46,  // 117: sema.v1.Sema.Join:output_type -> sema.v1.JoinResponse
-	48,  // 118: sema.v1.Sema.FindMember:output_type -> sema.v1.FindMemberResponse
-	50,  // 119: sema.v1.Sema.Remove:output_type -> sema.v1.RemoveResponse
-	52,  // 120: sema.v1.Sema.TransferLeadership:output_type -> sema.v1.TransferLeadershipResponse
-	42,  // 121: sema.v1.Sema.Status:output_type -> sema.v1.StatusResponse
-	57,  // 122: sema.v1.Sema.Exchange:output_type -> sema.v1.ExchangeResponse
-	32,  // 123: sema.v1.Swapper.Swap:output_type -> sema.v1.SwapResponse
-	109, // [109:124] is the sub-list for method output_type
-	94,  // [94:109] is the sub-list for method input_type
-	94,  // [94:94] is the sub-list for extension type_name
-	94,  // [94:94] is the sub-list for extension extendee
-	0,   // [0:94] is the sub-list for field type_name
+	66,  // 1: sema.v1.Info.timeout:type_name -> google.protobuf.Duration
+	67,  // 2: sema.v1.Info.expires_at:type_name -> google.protobuf.Timestamp
+	67,  // 3: sema.v1.Info.created_at:type_name -> google.protobuf.Timestamp
+	67,  // 4: sema.v1.Info.updated_at:type_name -> google.protobuf.Timestamp
+	11,  // 5: sema.v1.Info.sharing:type_name -> sema.v1.Sharing
+	6,   // 6: sema.v1.Info.cutoff:type_name -> sema.v1.Cutoff
+	5,   // 7: sema.v1.Info.limit:type_name -> sema.v1.StoredLimit
+	67,  // 8: sema.v1.StoredLimit.since:type_name -> google.protobuf.Timestamp
+	1,   // 9: sema.v1.Cutoff.reason:type_name -> sema.v1.CutoffReason
+	67,  // 10: sema.v1.Cutoff.at:type_name -> google.protobuf.Timestamp
+	66,  // 11: sema.v1.Cutoff.renewable_for:type_name -> google.protobuf.Duration
+	66,  // 12: sema.v1.Terms.timeout:type_name -> google.protobuf.Duration
+	66,  // 13: sema.v1.Terms.at_least:type_name -> google.protobuf.Duration
+	8,   // 14: sema.v1.Terms.extra:type_name -> sema.v1.ExtraTerms
+	66,  // 15: sema.v1.ExtraTerms.timeout:type_name -> google.protobuf.Duration
+	66,  // 16: sema.v1.ExtraTerms.at_most:type_name -> google.protobuf.Duration
+	9,   // 17: sema.v1.ExtraTerms.also:type_name -> sema.v1.Part
+	67,  // 18: sema.v1.Reservation.since:type_name -> google.protobuf.Timestamp
+	7,   // 19: sema.v1.Reservation.terms:type_name -> sema.v1.Terms
+	7,   // 20: sema.v1.Sharing.terms:type_name -> sema.v1.Terms
+	67,  // 21: sema.v1.Ticket.since:type_name -> google.protobuf.Timestamp
+	7,   // 22: sema.v1.Ticket.terms:type_name -> sema.v1.Terms
+	66,  // 23: sema.v1.AcquireRequest.timeout:type_name -> google.protobuf.Duration
+	13,  // 24: sema.v1.AcquireRequest.attempt:type_name -> sema.v1.Attempt
+	7,   // 25: sema.v1.AcquireRequest.terms:type_name -> sema.v1.Terms
+	4,   // 26: sema.v1.AcquireResponse.info:type_name -> sema.v1.Info
+	66,  // 27: sema.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	13,  // 28: sema.v1.WaitRequest.attempt:type_name -> sema.v1.Attempt
+	7,   // 29: sema.v1.WaitRequest.terms:type_name -> sema.v1.Terms
+	17,  // 30: sema.v1.WaitRequest.under:type_name -> sema.v1.EnclosingLock
+	4,   // 31: sema.v1.WaitResponse.info:type_name -> sema.v1.Info
+	4,   // 32: sema.v1.WaitResponse.holder:type_name -> sema.v1.Info
+	19,  // 33: sema.v1.WaitResponse.deadlock:type_name -> sema.v1.Deadlock
+	67,  // 34: sema.v1.Deadlock.since:type_name -> google.protobuf.Timestamp
+	20,  // 35: sema.v1.Deadlock.waiters:type_name -> sema.v1.DeadlockWaiter
+	13,  // 36: sema.v1.TouchRequest.attempt:type_name -> sema.v1.Attempt
+	4,   // 37: sema.v1.TouchResponse.info:type_name -> sema.v1.Info
+	24,  // 38: sema.v1.TouchAllRequest.holds:type_name -> sema.v1.Hold
+	13,  // 39: sema.v1.TouchAllRequest.attempt:type_name -> sema.v1.Attempt
+	26,  // 40: sema.v1.TouchAllResponse.outcomes:type_name -> sema.v1.TouchOutcome
+	3,   // 41: sema.v1.TouchOutcome.error:type_name -> sema.v1.ErrorCode
+	67,  // 42: sema.v1.TouchOutcome.expires_at:type_name -> google.protobuf.Timestamp
+	1,   // 43: sema.v1.TouchOutcome.cutoff:type_name -> sema.v1.CutoffReason
+	67,  // 44: sema.v1.TouchOutcome.created_at:type_name -> google.protobuf.Timestamp
+	13,  // 45: sema.v1.ReleaseRequest.attempt:type_name -> sema.v1.Attempt
+	4,   // 46: sema.v1.ForceReleaseResponse.info:type_name -> sema.v1.Info
+	32,  // 47: sema.v1.SwapRequest.steps:type_name -> sema.v1.SwapStep
+	13,  // 48: sema.v1.SwapRequest.attempt:type_name -> sema.v1.Attempt
+	2,   // 49: sema.v1.SwapStep.action:type_name -> sema.v1.SwapAction
+	34,  // 50: sema.v1.SwapResponse.keys:type_name -> sema.v1.KeyState
+	4,   // 51: sema.v1.GetResponse.info:type_name -> sema.v1.Info
+	12,  // 52: sema.v1.GetResponse.line:type_name -> sema.v1.Ticket
+	4,   // 53: sema.v1.GetResponse.holders:type_name -> sema.v1.Info
+	66,  // 54: sema.v1.GetResponse.expires_in:type_name -> google.protobuf.Duration
+	10,  // 55: sema.v1.GetResponse.reservations:type_name -> sema.v1.Reservation
+	19,  // 56: sema.v1.GetResponse.deadlocks:type_name -> sema.v1.Deadlock
+	4,   // 57: sema.v1.ListResponse.infos:type_name -> sema.v1.Info
+	41,  // 58: sema.v1.ListResponse.lines:type_name -> sema.v1.Line
+	40,  // 59: sema.v1.ListResponse.holders:type_name -> sema.v1.Holders
+	39,  // 60: sema.v1.ListResponse.reservations:type_name -> sema.v1.Reservations
+	10,  // 61: sema.v1.Reservations.reservations:type_name -> sema.v1.Reservation
+	4,   // 62: sema.v1.Holders.infos:type_name -> sema.v1.Info
+	12,  // 63: sema.v1.Line.tickets:type_name -> sema.v1.Ticket
+	44,  // 64: sema.v1.StatusResponse.nodes:type_name -> sema.v1.Node
+	65,  // 65: sema.v1.StatusResponse.access:type_name -> sema.v1.StatusResponse.AccessEntry
+	45,  // 66: sema.v1.Node.room:type_name -> sema.v1.Room
+	55,  // 67: sema.v1.ExchangeRequest.calls:type_name -> sema.v1.Call
+	14,  // 68: sema.v1.Call.acquire:type_name -> sema.v1.AcquireRequest
+	16,  // 69: sema.v1.Call.wait:type_name -> sema.v1.WaitRequest
+	21,  // 70: sema.v1.Call.touch:type_name -> sema.v1.TouchRequest
+	27,  // 71: sema.v1.Call.release:type_name -> sema.v1.ReleaseRequest
+	35,  // 72: sema.v1.Call.get:type_name -> sema.v1.GetRequest
+	56,  // 73: sema.v1.Call.cancel:type_name -> sema.v1.Cancel
+	57,  // 74: sema.v1.Call.charged:type_name -> sema.v1.ChargedCall
+	31,  // 75: sema.v1.Call.swap:type_name -> sema.v1.SwapRequest
+	14,  // 76: sema.v1.ChargedCall.acquire:type_name -> sema.v1.AcquireRequest
+	16,  // 77: sema.v1.ChargedCall.wait:type_name -> sema.v1.WaitRequest
+	21,  // 78: sema.v1.ChargedCall.touch:type_name -> sema.v1.TouchRequest
+	27,  // 79: sema.v1.ChargedCall.release:type_name -> sema.v1.ReleaseRequest
+	35,  // 80: sema.v1.ChargedCall.get:type_name -> sema.v1.GetRequest
+	31,  // 81: sema.v1.ChargedCall.swap:type_name -> sema.v1.SwapRequest
+	59,  // 82: sema.v1.ExchangeResponse.answers:type_name -> sema.v1.Answer
+	15,  // 83: sema.v1.Answer.acquire:type_name -> sema.v1.AcquireResponse
+	18,  // 84: sema.v1.Answer.wait:type_name -> sema.v1.WaitResponse
+	22,  // 85: sema.v1.Answer.touch:type_name -> sema.v1.TouchResponse
+	28,  // 86: sema.v1.Answer.release:type_name -> sema.v1.ReleaseResponse
+	36,  // 87: sema.v1.Answer.get:type_name -> sema.v1.GetResponse
+	33,  // 88: sema.v1.Answer.swap:type_name -> sema.v1.SwapResponse
+	3,   // 89: sema.v1.ErrorDetail.code:type_name -> sema.v1.ErrorCode
+	64,  // 90: sema.v1.ErrorDetail.violations:type_name -> sema.v1.FieldViolation
+	60,  // 91: sema.v1.ErrorDetail.leader:type_name -> sema.v1.Leader
+	63,  // 92: sema.v1.ErrorDetail.limit:type_name -> sema.v1.Limit
+	62,  // 93: sema.v1.ErrorDetail.full:type_name -> sema.v1.Full
+	1,   // 94: sema.v1.ErrorDetail.cutoff:type_name -> sema.v1.CutoffReason
+	66,  // 95: sema.v1.Limit.retry_after:type_name -> google.protobuf.Duration
+	14,  // 96: sema.v1.Sema.Acquire:input_type -> sema.v1.AcquireRequest
+	16,  // 97: sema.v1.Sema.Wait:input_type -> sema.v1.WaitRequest
+	21,  // 98: sema.v1.Sema.Touch:input_type -> sema.v1.TouchRequest
+	23,  // 99: sema.v1.Sema.TouchAll:input_type -> sema.v1.TouchAllRequest
+	27,  // 100: sema.v1.Sema.Release:input_type -> sema.v1.ReleaseRequest
+	29,  // 101: sema.v1.Sema.ForceRelease:input_type -> sema.v1.ForceReleaseRequest
+	35,  // 102: sema.v1.Sema.Get:input_type -> sema.v1.GetRequest
+	37,  // 103: sema.v1.Sema.List:input_type -> sema.v1.ListRequest
+	46,  // 104: sema.v1.Sema.Join:input_type -> sema.v1.JoinRequest
+	48,  // 105: sema.v1.Sema.FindMember:input_type -> sema.v1.FindMemberRequest
+	50,  // 106: sema.v1.Sema.Remove:input_type -> sema.v1.RemoveRequest
+	52,  // 107: sema.v1.Sema.TransferLeadership:input_type -> sema.v1.TransferLeadershipRequest
+	42,  // 108: sema.v1.Sema.Status:input_type -> sema.v1.StatusRequest
+	54,  // 109: sema.v1.Sema.Exchange:input_type -> sema.v1.ExchangeRequest
+	31,  // 110: sema.v1.Swapper.Swap:input_type -> sema.v1.SwapRequest
+	15,  // 111: sema.v1.Sema.Acquire:output_type -> sema.v1.AcquireResponse
+	18,  // 112: sema.v1.Sema.Wait:output_type -> sema.v1.WaitResponse
+	22,  // 113: sema.v1.Sema.Touch:output_type -> sema.v1.TouchResponse
+	25,  // 114: sema.v1.Sema.TouchAll:output_type -> sema.v1.TouchAllResponse
+	28,  // 115: sema.v1.Sema.Release:output_type -> sema.v1.ReleaseResponse
+	30,  // 116: sema.v1.Sema.ForceRelease:output_type -> sema.v1.ForceReleaseResponse
+	36,  // 117: sema.v1.Sema.Get:output_type -> sema.v1.GetResponse
+	38,  // 118: sema.v1.Sema.List:output_type -> sema.v1.ListResponse
+	47,  // 119: sema.v1.Sema.Join:output_type -> sema.v1.JoinResponse
+	49,  // 120: sema.v1.Sema.FindMember:output_type -> sema.v1.FindMemberResponse
+	51,  // 121: sema.v1.Sema.Remove:output_type -> sema.v1.RemoveResponse
+	53,  // 122: sema.v1.Sema.TransferLeadership:output_type -> sema.v1.TransferLeadershipResponse
+	43,  // 123: sema.v1.Sema.Status:output_type -> sema.v1.StatusResponse
+	58,  // 124: sema.v1.Sema.Exchange:output_type -> sema.v1.ExchangeResponse
+	33,  // 125: sema.v1.Swapper.Swap:output_type -> sema.v1.SwapResponse
+	111, // [111:126] is the sub-list for method output_type
+	96,  // [96:111] is the sub-list for method input_type
+	96,  // [96:96] is the sub-list for extension type_name
+	96,  // [96:96] is the sub-list for extension extendee
+	0,   // [0:96] is the sub-list for field type_name
 }
 
 func init() { file_sema_v1_sema_proto_init() }
@@ -5483,7 +5592,7 @@ func file_sema_v1_sema_proto_init() {
 	if File_sema_v1_sema_proto != nil {
 		return
 	}
-	file_sema_v1_sema_proto_msgTypes[50].OneofWrappers = []any{
+	file_sema_v1_sema_proto_msgTypes[51].OneofWrappers = []any{
 		(*Call_Acquire)(nil),
 		(*Call_Wait)(nil),
 		(*Call_Touch)(nil),
@@ -5493,7 +5602,7 @@ func file_sema_v1_sema_proto_init() {
 		(*Call_Charged)(nil),
 		(*Call_Swap)(nil),
 	}
-	file_sema_v1_sema_proto_msgTypes[52].OneofWrappers = []any{
+	file_sema_v1_sema_proto_msgTypes[53].OneofWrappers = []any{
 		(*ChargedCall_Acquire)(nil),
 		(*ChargedCall_Wait)(nil),
 		(*ChargedCall_Touch)(nil),
@@ -5501,7 +5610,7 @@ func file_sema_v1_sema_proto_init() {
 		(*ChargedCall_Get)(nil),
 		(*ChargedCall_Swap)(nil),
 	}
-	file_sema_v1_sema_proto_msgTypes[54].OneofWrappers = []any{
+	file_sema_v1_sema_proto_msgTypes[55].OneofWrappers = []any{
 		(*Answer_Acquire)(nil),
 		(*Answer_Wait)(nil),
 		(*Answer_Touch)(nil),
@@ -5516,7 +5625,7 @@ func file_sema_v1_sema_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sema_v1_sema_proto_rawDesc), len(file_sema_v1_sema_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   61,
+			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

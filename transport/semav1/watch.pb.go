@@ -169,7 +169,9 @@ type Semaphore struct {
 	// Up to 100 reservations of waiting multi-locks, oldest first.
 	Reservations []*Reservation `protobuf:"bytes,6,rep,name=reservations,proto3" json:"reservations,omitempty"`
 	// The total number of reservations.
-	Reserved      uint32 `protobuf:"varint,7,opt,name=reserved,proto3" json:"reserved,omitempty"`
+	Reserved uint32 `protobuf:"varint,7,opt,name=reserved,proto3" json:"reserved,omitempty"`
+	// Set if an operator has limited the name, unless it is free.
+	Limit         *StoredLimit `protobuf:"bytes,8,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -253,6 +255,13 @@ func (x *Semaphore) GetReserved() uint32 {
 	return 0
 }
 
+func (x *Semaphore) GetLimit() *StoredLimit {
+	if x != nil {
+		return x.Limit
+	}
+	return nil
+}
+
 // Ended describes a lock that expired or was force-released.
 type Ended struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -330,7 +339,7 @@ const file_sema_v1_watch_proto_rawDesc = "" +
 	"semaphores\x18\x02 \x03(\v2\x12.sema.v1.SemaphoreR\n" +
 	"semaphores\x12$\n" +
 	"\x05ended\x18\x03 \x03(\v2\x0e.sema.v1.EndedR\x05ended\x12\x16\n" +
-	"\x06synced\x18\x04 \x01(\bR\x06synced\"\xf7\x01\n" +
+	"\x06synced\x18\x04 \x01(\bR\x06synced\"\xa3\x02\n" +
 	"\tSemaphore\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\aholders\x18\x02 \x03(\v2\r.sema.v1.InfoR\aholders\x12\x18\n" +
@@ -338,7 +347,8 @@ const file_sema_v1_watch_proto_rawDesc = "" +
 	"\x04line\x18\x04 \x03(\v2\x0f.sema.v1.TicketR\x04line\x12\x18\n" +
 	"\awaiting\x18\x05 \x01(\rR\awaiting\x128\n" +
 	"\freservations\x18\x06 \x03(\v2\x14.sema.v1.ReservationR\freservations\x12\x1a\n" +
-	"\breserved\x18\a \x01(\rR\breserved\"n\n" +
+	"\breserved\x18\a \x01(\rR\breserved\x12*\n" +
+	"\x05limit\x18\b \x01(\v2\x14.sema.v1.StoredLimitR\x05limit\"n\n" +
 	"\x05Ended\x12!\n" +
 	"\x04hold\x18\x01 \x01(\v2\r.sema.v1.InfoR\x04hold\x12\x16\n" +
 	"\x06forced\x18\x02 \x01(\bR\x06forced\x12*\n" +
@@ -367,7 +377,8 @@ var file_sema_v1_watch_proto_goTypes = []any{
 	(*Info)(nil),                  // 4: sema.v1.Info
 	(*Ticket)(nil),                // 5: sema.v1.Ticket
 	(*Reservation)(nil),           // 6: sema.v1.Reservation
-	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
+	(*StoredLimit)(nil),           // 7: sema.v1.StoredLimit
+	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
 }
 var file_sema_v1_watch_proto_depIdxs = []int32{
 	2, // 0: sema.v1.WatchResponse.semaphores:type_name -> sema.v1.Semaphore
@@ -375,15 +386,16 @@ var file_sema_v1_watch_proto_depIdxs = []int32{
 	4, // 2: sema.v1.Semaphore.holders:type_name -> sema.v1.Info
 	5, // 3: sema.v1.Semaphore.line:type_name -> sema.v1.Ticket
 	6, // 4: sema.v1.Semaphore.reservations:type_name -> sema.v1.Reservation
-	4, // 5: sema.v1.Ended.hold:type_name -> sema.v1.Info
-	7, // 6: sema.v1.Ended.at:type_name -> google.protobuf.Timestamp
-	0, // 7: sema.v1.Watcher.Watch:input_type -> sema.v1.WatchRequest
-	1, // 8: sema.v1.Watcher.Watch:output_type -> sema.v1.WatchResponse
-	8, // [8:9] is the sub-list for method output_type
-	7, // [7:8] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	7, // 5: sema.v1.Semaphore.limit:type_name -> sema.v1.StoredLimit
+	4, // 6: sema.v1.Ended.hold:type_name -> sema.v1.Info
+	8, // 7: sema.v1.Ended.at:type_name -> google.protobuf.Timestamp
+	0, // 8: sema.v1.Watcher.Watch:input_type -> sema.v1.WatchRequest
+	1, // 9: sema.v1.Watcher.Watch:output_type -> sema.v1.WatchResponse
+	9, // [9:10] is the sub-list for method output_type
+	8, // [8:9] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_sema_v1_watch_proto_init() }

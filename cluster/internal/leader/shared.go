@@ -115,7 +115,8 @@ func (l *Leader) allowEviction(c *fsm.Command, blocked bool) {
 	if blocked && c.Terms.Also.Len() > 0 {
 		return
 	}
-	if c.Terms.Permits > 1 {
+	blockedReader := blocked && c.Terms.Shared // as under a limit
+	if c.Terms.Permits > 1 || blockedReader {
 		l.nameLastExpired(c, c.Name)
 	}
 	for part := range c.Terms.Also.All() {

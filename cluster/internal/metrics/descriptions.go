@@ -53,7 +53,7 @@ var (
 	descTerm    = describe("raft_term", "Current Raft term.")
 	descCommit  = describe("raft_commit_index", "Index of the last log entry known to be committed.")
 	descApplied = describe("raft_applied_index", "Index of the last log entry applied.")
-	descLevel   = describe("log_level", "Feature level of the Raft log, raised once all members support a higher one. "+
+	descLevel   = describe("log_level", "Feature level of the Raft log. It rises to 6 by itself, and to 7 with the first limit. "+
 		"Below 2, quotas on locks and waiters are not enforced.")
 	descContact   = describe("raft_last_contact_seconds", "Time since the last contact with the leader. 0 on the leader.")
 	descVoters    = describe("voting_members", "Voting members known to this node.")
@@ -77,6 +77,7 @@ var (
 	descTickets      = describe("tickets", "Waiters in all queues.")
 	descMultiLocks   = describe("multi_locks", "Multi-locks held. Each of their names also counts in sema_holds.")
 	descReservations = describe("reservations", "Names reserved by waiting multi-locks. Each reservation counts once.")
+	descLimits       = describe("limits", "Names with an operator's limit, by state: limited or paused.", "state")
 	descDeadlocks    = describe("deadlocks", "Suspected deadlocks between requests that wait while holding other locks.")
 	descExpired      = describe("overdue_holds", "Expired locks not yet reclaimed. Counted every second, "+
 		"or less often if counting would take more than 1% of the time.")

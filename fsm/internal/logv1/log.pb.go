@@ -50,21 +50,24 @@ const (
 	Kind_KIND_REVOKE Kind = 8
 	// Check the names in the swap field and, if all are as expected, change their locks.
 	Kind_KIND_SWAP Kind = 9
+	// Set or clear an operator's limit for the name.
+	Kind_KIND_SET_LIMIT Kind = 10
 )
 
 // Enum value maps for Kind.
 var (
 	Kind_name = map[int32]string{
-		0: "KIND_UNSPECIFIED",
-		1: "KIND_ACQUIRE",
-		2: "KIND_TOUCH",
-		3: "KIND_RELEASE",
-		4: "KIND_EXPIRE",
-		5: "KIND_FORCE_RELEASE",
-		6: "KIND_QUERY",
-		7: "KIND_CANCEL",
-		8: "KIND_REVOKE",
-		9: "KIND_SWAP",
+		0:  "KIND_UNSPECIFIED",
+		1:  "KIND_ACQUIRE",
+		2:  "KIND_TOUCH",
+		3:  "KIND_RELEASE",
+		4:  "KIND_EXPIRE",
+		5:  "KIND_FORCE_RELEASE",
+		6:  "KIND_QUERY",
+		7:  "KIND_CANCEL",
+		8:  "KIND_REVOKE",
+		9:  "KIND_SWAP",
+		10: "KIND_SET_LIMIT",
 	}
 	Kind_value = map[string]int32{
 		"KIND_UNSPECIFIED":   0,
@@ -77,6 +80,7 @@ var (
 		"KIND_CANCEL":        7,
 		"KIND_REVOKE":        8,
 		"KIND_SWAP":          9,
+		"KIND_SET_LIMIT":     10,
 	}
 )
 
@@ -329,7 +333,9 @@ type Command struct {
 	// With KIND_QUERY: raises the feature level of the state to this value, which is at least 4.
 	MinLevel uint32 `protobuf:"varint,13,opt,name=min_level,json=minLevel,proto3" json:"min_level,omitempty"`
 	// With KIND_SWAP: the arguments.
-	Swap          *Swap `protobuf:"bytes,14,opt,name=swap,proto3" json:"swap,omitempty"`
+	Swap *Swap `protobuf:"bytes,14,opt,name=swap,proto3" json:"swap,omitempty"`
+	// With KIND_SET_LIMIT: the arguments.
+	Limit         *SetLimit `protobuf:"bytes,15,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -462,6 +468,67 @@ func (x *Command) GetSwap() *Swap {
 	return nil
 }
 
+func (x *Command) GetLimit() *SetLimit {
+	if x != nil {
+		return x.Limit
+	}
+	return nil
+}
+
+// SetLimit sets or clears a limit. If both fields are absent, it pauses the name.
+type SetLimit struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 10,000. Absent with clear.
+	Permits       uint32 `protobuf:"varint,1,opt,name=permits,proto3" json:"permits,omitempty"`
+	Clear         bool   `protobuf:"varint,2,opt,name=clear,proto3" json:"clear,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetLimit) Reset() {
+	*x = SetLimit{}
+	mi := &file_sema_log_v1_log_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetLimit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetLimit) ProtoMessage() {}
+
+func (x *SetLimit) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_log_v1_log_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetLimit.ProtoReflect.Descriptor instead.
+func (*SetLimit) Descriptor() ([]byte, []int) {
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *SetLimit) GetPermits() uint32 {
+	if x != nil {
+		return x.Permits
+	}
+	return 0
+}
+
+func (x *SetLimit) GetClear() bool {
+	if x != nil {
+		return x.Clear
+	}
+	return false
+}
+
 // Swap is a compare-and-swap. It takes either all of its actions or none.
 type Swap struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -477,7 +544,7 @@ type Swap struct {
 
 func (x *Swap) Reset() {
 	*x = Swap{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[2]
+	mi := &file_sema_log_v1_log_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -489,7 +556,7 @@ func (x *Swap) String() string {
 func (*Swap) ProtoMessage() {}
 
 func (x *Swap) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[2]
+	mi := &file_sema_log_v1_log_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -502,7 +569,7 @@ func (x *Swap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Swap.ProtoReflect.Descriptor instead.
 func (*Swap) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{2}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Swap) GetSteps() []*SwapStep {
@@ -545,7 +612,7 @@ type SwapStep struct {
 
 func (x *SwapStep) Reset() {
 	*x = SwapStep{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[3]
+	mi := &file_sema_log_v1_log_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -557,7 +624,7 @@ func (x *SwapStep) String() string {
 func (*SwapStep) ProtoMessage() {}
 
 func (x *SwapStep) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[3]
+	mi := &file_sema_log_v1_log_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -570,7 +637,7 @@ func (x *SwapStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwapStep.ProtoReflect.Descriptor instead.
 func (*SwapStep) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{3}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SwapStep) GetName() string {
@@ -635,7 +702,7 @@ type Terms struct {
 
 func (x *Terms) Reset() {
 	*x = Terms{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[4]
+	mi := &file_sema_log_v1_log_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -647,7 +714,7 @@ func (x *Terms) String() string {
 func (*Terms) ProtoMessage() {}
 
 func (x *Terms) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[4]
+	mi := &file_sema_log_v1_log_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -660,7 +727,7 @@ func (x *Terms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Terms.ProtoReflect.Descriptor instead.
 func (*Terms) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{4}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Terms) GetPermits() uint32 {
@@ -718,7 +785,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[5]
+	mi := &file_sema_log_v1_log_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -730,7 +797,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[5]
+	mi := &file_sema_log_v1_log_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -743,7 +810,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{5}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Part) GetName() string {
@@ -791,7 +858,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[6]
+	mi := &file_sema_log_v1_log_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -803,7 +870,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[6]
+	mi := &file_sema_log_v1_log_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -816,7 +883,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{6}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Account) GetIdentity() string {
@@ -866,15 +933,17 @@ type Snapshot struct {
 	// In ascending order of number.
 	Tickets []*Ticket `protobuf:"bytes,4,rep,name=tickets,proto3" json:"tickets,omitempty"`
 	// In ascending order of token.
-	MultiLocks    []*MultiLock `protobuf:"bytes,5,rep,name=multi_locks,json=multiLocks,proto3" json:"multi_locks,omitempty"`
-	Trailer       *Trailer     `protobuf:"bytes,15,opt,name=trailer,proto3" json:"trailer,omitempty"`
+	MultiLocks []*MultiLock `protobuf:"bytes,5,rep,name=multi_locks,json=multiLocks,proto3" json:"multi_locks,omitempty"`
+	// At most 1,000, in ascending order of name. Holds and reservations may exceed them.
+	Limits        []*Limit `protobuf:"bytes,6,rep,name=limits,proto3" json:"limits,omitempty"`
+	Trailer       *Trailer `protobuf:"bytes,15,opt,name=trailer,proto3" json:"trailer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[7]
+	mi := &file_sema_log_v1_log_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -886,7 +955,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[7]
+	mi := &file_sema_log_v1_log_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -899,7 +968,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{7}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Snapshot) GetState() *State {
@@ -937,6 +1006,13 @@ func (x *Snapshot) GetMultiLocks() []*MultiLock {
 	return nil
 }
 
+func (x *Snapshot) GetLimits() []*Limit {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
 func (x *Snapshot) GetTrailer() *Trailer {
 	if x != nil {
 		return x.Trailer
@@ -966,7 +1042,7 @@ type State struct {
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[8]
+	mi := &file_sema_log_v1_log_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -978,7 +1054,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[8]
+	mi := &file_sema_log_v1_log_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -991,7 +1067,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{8}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *State) GetClock() int64 {
@@ -1079,7 +1155,7 @@ type Semaphore struct {
 
 func (x *Semaphore) Reset() {
 	*x = Semaphore{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[9]
+	mi := &file_sema_log_v1_log_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1091,7 +1167,7 @@ func (x *Semaphore) String() string {
 func (*Semaphore) ProtoMessage() {}
 
 func (x *Semaphore) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[9]
+	mi := &file_sema_log_v1_log_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1104,7 +1180,7 @@ func (x *Semaphore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Semaphore.ProtoReflect.Descriptor instead.
 func (*Semaphore) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{9}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Semaphore) GetName() string {
@@ -1158,7 +1234,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[10]
+	mi := &file_sema_log_v1_log_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1170,7 +1246,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[10]
+	mi := &file_sema_log_v1_log_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1183,7 +1259,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{10}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Hold) GetToken() uint64 {
@@ -1298,7 +1374,7 @@ type MultiLock struct {
 
 func (x *MultiLock) Reset() {
 	*x = MultiLock{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[11]
+	mi := &file_sema_log_v1_log_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1310,7 +1386,7 @@ func (x *MultiLock) String() string {
 func (*MultiLock) ProtoMessage() {}
 
 func (x *MultiLock) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[11]
+	mi := &file_sema_log_v1_log_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1323,7 +1399,7 @@ func (x *MultiLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MultiLock.ProtoReflect.Descriptor instead.
 func (*MultiLock) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{11}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *MultiLock) GetToken() uint64 {
@@ -1367,7 +1443,7 @@ type Beside struct {
 
 func (x *Beside) Reset() {
 	*x = Beside{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[12]
+	mi := &file_sema_log_v1_log_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1379,7 +1455,7 @@ func (x *Beside) String() string {
 func (*Beside) ProtoMessage() {}
 
 func (x *Beside) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[12]
+	mi := &file_sema_log_v1_log_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1392,7 +1468,7 @@ func (x *Beside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Beside.ProtoReflect.Descriptor instead.
 func (*Beside) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{12}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Beside) GetTerms() *Terms {
@@ -1444,7 +1520,7 @@ type Client struct {
 
 func (x *Client) Reset() {
 	*x = Client{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[13]
+	mi := &file_sema_log_v1_log_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1456,7 +1532,7 @@ func (x *Client) String() string {
 func (*Client) ProtoMessage() {}
 
 func (x *Client) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[13]
+	mi := &file_sema_log_v1_log_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1469,7 +1545,7 @@ func (x *Client) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Client.ProtoReflect.Descriptor instead.
 func (*Client) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{13}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Client) GetId() []byte {
@@ -1504,7 +1580,7 @@ func (x *Client) GetOutcomes() []*Outcome {
 type Outcome struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Seq   uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
-	// sema.Status.
+	// sema.Status. For KIND_SET_LIMIT, it is RELEASED_IN_THE_MEAN_TIME.
 	Status uint32 `protobuf:"varint,2,opt,name=status,proto3" json:"status,omitempty"`
 	// The token granted. A swap has none, and its status is ACQUIRED if it was applied.
 	Token uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
@@ -1516,7 +1592,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[14]
+	mi := &file_sema_log_v1_log_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1528,7 +1604,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[14]
+	mi := &file_sema_log_v1_log_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1541,7 +1617,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{14}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Outcome) GetSeq() uint64 {
@@ -1597,7 +1673,7 @@ type Ticket struct {
 
 func (x *Ticket) Reset() {
 	*x = Ticket{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[15]
+	mi := &file_sema_log_v1_log_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1609,7 +1685,7 @@ func (x *Ticket) String() string {
 func (*Ticket) ProtoMessage() {}
 
 func (x *Ticket) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[15]
+	mi := &file_sema_log_v1_log_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1622,7 +1698,7 @@ func (x *Ticket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ticket.ProtoReflect.Descriptor instead.
 func (*Ticket) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{15}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Ticket) GetNumber() uint64 {
@@ -1695,6 +1771,77 @@ func (x *Ticket) GetReserved() uint32 {
 	return 0
 }
 
+// Limit is an operator's limit for one name.
+type Limit struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Absent if the name is paused.
+	Permits uint32 `protobuf:"varint,2,opt,name=permits,proto3" json:"permits,omitempty"`
+	Owner   string `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
+	// Unix nanoseconds.
+	Since         int64 `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Limit) Reset() {
+	*x = Limit{}
+	mi := &file_sema_log_v1_log_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Limit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Limit) ProtoMessage() {}
+
+func (x *Limit) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_log_v1_log_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Limit.ProtoReflect.Descriptor instead.
+func (*Limit) Descriptor() ([]byte, []int) {
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Limit) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Limit) GetPermits() uint32 {
+	if x != nil {
+		return x.Permits
+	}
+	return 0
+}
+
+func (x *Limit) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *Limit) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
 type Trailer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of bytes before this field, including the file header.
@@ -1707,7 +1854,7 @@ type Trailer struct {
 
 func (x *Trailer) Reset() {
 	*x = Trailer{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[16]
+	mi := &file_sema_log_v1_log_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1719,7 +1866,7 @@ func (x *Trailer) String() string {
 func (*Trailer) ProtoMessage() {}
 
 func (x *Trailer) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[16]
+	mi := &file_sema_log_v1_log_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1732,7 +1879,7 @@ func (x *Trailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trailer.ProtoReflect.Descriptor instead.
 func (*Trailer) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{16}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Trailer) GetLength() uint64 {
@@ -1759,7 +1906,7 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\x05clock\x18\x02 \x01(\x03R\x05clock\x12\x12\n" +
 	"\x04wall\x18\x03 \x01(\x03R\x04wall\x120\n" +
 	"\bcommands\x18\x04 \x03(\v2\x14.sema.log.v1.CommandR\bcommands\x12!\n" +
-	"\fclock_tokens\x18\x05 \x01(\bR\vclockTokens\"\xa3\x03\n" +
+	"\fclock_tokens\x18\x05 \x01(\bR\vclockTokens\"\xd0\x03\n" +
 	"\aCommand\x12%\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x11.sema.log.v1.KindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -1776,7 +1923,11 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\aaccount\x18\v \x01(\v2\x14.sema.log.v1.AccountR\aaccount\x12(\n" +
 	"\x05terms\x18\f \x01(\v2\x12.sema.log.v1.TermsR\x05terms\x12\x1b\n" +
 	"\tmin_level\x18\r \x01(\rR\bminLevel\x12%\n" +
-	"\x04swap\x18\x0e \x01(\v2\x11.sema.log.v1.SwapR\x04swap\"a\n" +
+	"\x04swap\x18\x0e \x01(\v2\x11.sema.log.v1.SwapR\x04swap\x12+\n" +
+	"\x05limit\x18\x0f \x01(\v2\x15.sema.log.v1.SetLimitR\x05limit\":\n" +
+	"\bSetLimit\x12\x18\n" +
+	"\apermits\x18\x01 \x01(\rR\apermits\x12\x14\n" +
+	"\x05clear\x18\x02 \x01(\bR\x05clear\"a\n" +
 	"\x04Swap\x12+\n" +
 	"\x05steps\x18\x01 \x03(\v2\x15.sema.log.v1.SwapStepR\x05steps\x12\x18\n" +
 	"\areclaim\x18\x02 \x01(\bR\areclaim\x12\x12\n" +
@@ -1805,7 +1956,7 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\x05holds\x18\x02 \x01(\rR\x05holds\x12\x18\n" +
 	"\atickets\x18\x03 \x01(\rR\atickets\x12\x1b\n" +
 	"\tall_holds\x18\x04 \x01(\rR\ballHolds\x12\x1b\n" +
-	"\tall_names\x18\x05 \x01(\rR\ballNames\"\xb3\x02\n" +
+	"\tall_names\x18\x05 \x01(\rR\ballNames\"\xdf\x02\n" +
 	"\bSnapshot\x12(\n" +
 	"\x05state\x18\x01 \x01(\v2\x12.sema.log.v1.StateR\x05state\x126\n" +
 	"\n" +
@@ -1814,7 +1965,8 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\aclients\x18\x03 \x03(\v2\x13.sema.log.v1.ClientR\aclients\x12-\n" +
 	"\atickets\x18\x04 \x03(\v2\x13.sema.log.v1.TicketR\atickets\x127\n" +
 	"\vmulti_locks\x18\x05 \x03(\v2\x16.sema.log.v1.MultiLockR\n" +
-	"multiLocks\x12.\n" +
+	"multiLocks\x12*\n" +
+	"\x06limits\x18\x06 \x03(\v2\x12.sema.log.v1.LimitR\x06limits\x12.\n" +
 	"\atrailer\x18\x0f \x01(\v2\x14.sema.log.v1.TrailerR\atrailer\"\xd3\x02\n" +
 	"\x05State\x12\x14\n" +
 	"\x05clock\x18\x01 \x01(\x03R\x05clock\x12\x1f\n" +
@@ -1887,10 +2039,15 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\bidentity\x18\b \x01(\tR\bidentity\x12(\n" +
 	"\x05terms\x18\t \x01(\v2\x12.sema.log.v1.TermsR\x05terms\x12\x1a\n" +
 	"\breserved\x18\n" +
-	" \x01(\rR\breserved\"=\n" +
+	" \x01(\rR\breserved\"a\n" +
+	"\x05Limit\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\apermits\x18\x02 \x01(\rR\apermits\x12\x14\n" +
+	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x14\n" +
+	"\x05since\x18\x04 \x01(\x03R\x05since\"=\n" +
 	"\aTrailer\x12\x16\n" +
 	"\x06length\x18\x01 \x01(\x06R\x06length\x12\x1a\n" +
-	"\bchecksum\x18\x02 \x01(\aR\bchecksum*\xba\x01\n" +
+	"\bchecksum\x18\x02 \x01(\aR\bchecksum*\xce\x01\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fKIND_ACQUIRE\x10\x01\x12\x0e\n" +
@@ -1903,7 +2060,9 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"KIND_QUERY\x10\x06\x12\x0f\n" +
 	"\vKIND_CANCEL\x10\a\x12\x0f\n" +
 	"\vKIND_REVOKE\x10\b\x12\r\n" +
-	"\tKIND_SWAP\x10\t*n\n" +
+	"\tKIND_SWAP\x10\t\x12\x12\n" +
+	"\x0eKIND_SET_LIMIT\x10\n" +
+	"*n\n" +
 	"\n" +
 	"SwapAction\x12\x1b\n" +
 	"\x17SWAP_ACTION_UNSPECIFIED\x10\x00\x12\x15\n" +
@@ -1929,57 +2088,61 @@ func file_sema_log_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_sema_log_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_sema_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_sema_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_sema_log_v1_log_proto_goTypes = []any{
 	(Kind)(0),         // 0: sema.log.v1.Kind
 	(SwapAction)(0),   // 1: sema.log.v1.SwapAction
 	(TokenMode)(0),    // 2: sema.log.v1.TokenMode
 	(*Batch)(nil),     // 3: sema.log.v1.Batch
 	(*Command)(nil),   // 4: sema.log.v1.Command
-	(*Swap)(nil),      // 5: sema.log.v1.Swap
-	(*SwapStep)(nil),  // 6: sema.log.v1.SwapStep
-	(*Terms)(nil),     // 7: sema.log.v1.Terms
-	(*Part)(nil),      // 8: sema.log.v1.Part
-	(*Account)(nil),   // 9: sema.log.v1.Account
-	(*Snapshot)(nil),  // 10: sema.log.v1.Snapshot
-	(*State)(nil),     // 11: sema.log.v1.State
-	(*Semaphore)(nil), // 12: sema.log.v1.Semaphore
-	(*Hold)(nil),      // 13: sema.log.v1.Hold
-	(*MultiLock)(nil), // 14: sema.log.v1.MultiLock
-	(*Beside)(nil),    // 15: sema.log.v1.Beside
-	(*Client)(nil),    // 16: sema.log.v1.Client
-	(*Outcome)(nil),   // 17: sema.log.v1.Outcome
-	(*Ticket)(nil),    // 18: sema.log.v1.Ticket
-	(*Trailer)(nil),   // 19: sema.log.v1.Trailer
+	(*SetLimit)(nil),  // 5: sema.log.v1.SetLimit
+	(*Swap)(nil),      // 6: sema.log.v1.Swap
+	(*SwapStep)(nil),  // 7: sema.log.v1.SwapStep
+	(*Terms)(nil),     // 8: sema.log.v1.Terms
+	(*Part)(nil),      // 9: sema.log.v1.Part
+	(*Account)(nil),   // 10: sema.log.v1.Account
+	(*Snapshot)(nil),  // 11: sema.log.v1.Snapshot
+	(*State)(nil),     // 12: sema.log.v1.State
+	(*Semaphore)(nil), // 13: sema.log.v1.Semaphore
+	(*Hold)(nil),      // 14: sema.log.v1.Hold
+	(*MultiLock)(nil), // 15: sema.log.v1.MultiLock
+	(*Beside)(nil),    // 16: sema.log.v1.Beside
+	(*Client)(nil),    // 17: sema.log.v1.Client
+	(*Outcome)(nil),   // 18: sema.log.v1.Outcome
+	(*Ticket)(nil),    // 19: sema.log.v1.Ticket
+	(*Limit)(nil),     // 20: sema.log.v1.Limit
+	(*Trailer)(nil),   // 21: sema.log.v1.Trailer
 }
 var file_sema_log_v1_log_proto_depIdxs = []int32{
 	4,  // 0: sema.log.v1.Batch.commands:type_name -> sema.log.v1.Command
 	0,  // 1: sema.log.v1.Command.kind:type_name -> sema.log.v1.Kind
-	9,  // 2: sema.log.v1.Command.account:type_name -> sema.log.v1.Account
-	7,  // 3: sema.log.v1.Command.terms:type_name -> sema.log.v1.Terms
-	5,  // 4: sema.log.v1.Command.swap:type_name -> sema.log.v1.Swap
-	6,  // 5: sema.log.v1.Swap.steps:type_name -> sema.log.v1.SwapStep
-	1,  // 6: sema.log.v1.SwapStep.action:type_name -> sema.log.v1.SwapAction
-	8,  // 7: sema.log.v1.Terms.also:type_name -> sema.log.v1.Part
-	11, // 8: sema.log.v1.Snapshot.state:type_name -> sema.log.v1.State
-	12, // 9: sema.log.v1.Snapshot.semaphores:type_name -> sema.log.v1.Semaphore
-	16, // 10: sema.log.v1.Snapshot.clients:type_name -> sema.log.v1.Client
-	18, // 11: sema.log.v1.Snapshot.tickets:type_name -> sema.log.v1.Ticket
-	14, // 12: sema.log.v1.Snapshot.multi_locks:type_name -> sema.log.v1.MultiLock
-	19, // 13: sema.log.v1.Snapshot.trailer:type_name -> sema.log.v1.Trailer
-	2,  // 14: sema.log.v1.State.token_mode:type_name -> sema.log.v1.TokenMode
-	13, // 15: sema.log.v1.Semaphore.holders:type_name -> sema.log.v1.Hold
-	15, // 16: sema.log.v1.Hold.beside:type_name -> sema.log.v1.Beside
-	7,  // 17: sema.log.v1.MultiLock.terms:type_name -> sema.log.v1.Terms
-	7,  // 18: sema.log.v1.Beside.terms:type_name -> sema.log.v1.Terms
-	17, // 19: sema.log.v1.Client.outcomes:type_name -> sema.log.v1.Outcome
-	13, // 20: sema.log.v1.Outcome.ended:type_name -> sema.log.v1.Hold
-	7,  // 21: sema.log.v1.Ticket.terms:type_name -> sema.log.v1.Terms
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	10, // 2: sema.log.v1.Command.account:type_name -> sema.log.v1.Account
+	8,  // 3: sema.log.v1.Command.terms:type_name -> sema.log.v1.Terms
+	6,  // 4: sema.log.v1.Command.swap:type_name -> sema.log.v1.Swap
+	5,  // 5: sema.log.v1.Command.limit:type_name -> sema.log.v1.SetLimit
+	7,  // 6: sema.log.v1.Swap.steps:type_name -> sema.log.v1.SwapStep
+	1,  // 7: sema.log.v1.SwapStep.action:type_name -> sema.log.v1.SwapAction
+	9,  // 8: sema.log.v1.Terms.also:type_name -> sema.log.v1.Part
+	12, // 9: sema.log.v1.Snapshot.state:type_name -> sema.log.v1.State
+	13, // 10: sema.log.v1.Snapshot.semaphores:type_name -> sema.log.v1.Semaphore
+	17, // 11: sema.log.v1.Snapshot.clients:type_name -> sema.log.v1.Client
+	19, // 12: sema.log.v1.Snapshot.tickets:type_name -> sema.log.v1.Ticket
+	15, // 13: sema.log.v1.Snapshot.multi_locks:type_name -> sema.log.v1.MultiLock
+	20, // 14: sema.log.v1.Snapshot.limits:type_name -> sema.log.v1.Limit
+	21, // 15: sema.log.v1.Snapshot.trailer:type_name -> sema.log.v1.Trailer
+	2,  // 16: sema.log.v1.State.token_mode:type_name -> sema.log.v1.TokenMode
+	14, // 17: sema.log.v1.Semaphore.holders:type_name -> sema.log.v1.Hold
+	16, // 18: sema.log.v1.Hold.beside:type_name -> sema.log.v1.Beside
+	8,  // 19: sema.log.v1.MultiLock.terms:type_name -> sema.log.v1.Terms
+	8,  // 20: sema.log.v1.Beside.terms:type_name -> sema.log.v1.Terms
+	18, // 21: sema.log.v1.Client.outcomes:type_name -> sema.log.v1.Outcome
+	14, // 22: sema.log.v1.Outcome.ended:type_name -> sema.log.v1.Hold
+	8,  // 23: sema.log.v1.Ticket.terms:type_name -> sema.log.v1.Terms
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_sema_log_v1_log_proto_init() }
@@ -1993,7 +2156,7 @@ func file_sema_log_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sema_log_v1_log_proto_rawDesc), len(file_sema_log_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   17,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

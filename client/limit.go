@@ -1,0 +1,54 @@
+package client
+
+import (
+	"context"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/transport/semav1"
+)
+
+// SetLimit stores a [sema.Limit] of 0 to [sema.MaxPermits] permits for a name, which need not be in use. 0 pauses the
+// name. The limit applies to every later grant, also to waiters that are already queued. Holders keep their locks. owner
+// is a label that readers and refused callers see.
+//
+// This is an administrative operation. The first limit raises the cluster's feature level, after which the cluster
+// cannot roll back to a release without limits. That fails with [sema.ErrUpgrading] unless every member is running and
+// supports limits. SetLimit returns a [sema.LimitError] if [sema.MaxLimits] other names have a limit.
+func (c *Client) SetLimit(ctx context.Context, name, owner string, permits int) (sema.LimitChange, error) {
+	return c.caller.SetLimit(ctx, wire.LimitRequest{Name: name, Owner: owner, Permits: &permits})
+}
+
+// ClearLimit removes the limit of a name. It succeeds if there is none, and never raises the feature level.
+func (c *Client) ClearLimit(ctx context.Context, name string) (sema.LimitChange, error) {
+	return c.caller.SetLimit(ctx, wire.LimitRequest{Name: name, Clear: true})
+}
+
+// Limits returns the limits of the names that start with prefix and that the caller may read, in order of name.
+func (c *Client) Limits(ctx context.Context, prefix string) ([]sema.Limit, error) {
+	req := wire.LimitsRequest{Prefix: prefix}
+	if err := req.Validate(); err != nil {
+		return nil, err
+	}
+	return c.caller.Limits(ctx, req)
+}
+
+// SetLimit sends the same attempt in all tries, so the request takes effect at most once. If req has no attempt,
+// SetLimit allocates one.
+func (c *caller) SetLimit(ctx context.Context, req wire.LimitRequest) (sema.LimitChange, error) {
+	if err := req.Validate(); err != nil {
+		return sema.LimitChange{}, err
+	}
+	return atMostOnce(c, req.Attempt, func(attempt sema.Attempt) (sema.LimitChange, bool, error) {
+		req.Attempt = attempt
+		resp, maybeApplied, err := callService(ctx, c, writeCall, wire.LimitRequestToWire(req), rpcclient.Services.SetLimit)
+		return wire.LimitChangeFromWire(resp), maybeApplied, err
+	})
+}
+
+func (c *caller) Limits(ctx context.Context, req wire.LimitsRequest) ([]sema.Limit, error) {
+	resp, _, err := callService(ctx, c, readCall, &semav1.ListLimitsRequest{Prefix: req.Prefix, Within: req.Within},
+		rpcclient.Services.ListLimits)
+	return wire.LimitsFromWire(resp), err
+}

@@ -1,0 +1,262 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/metadata"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/testcluster"
+	"github.com/semanode/sema/transport/semav1"
+)
+
+func setLimit(t *testing.T, c *client.Client, name string, permits int) sema.LimitChange {
+	t.Helper()
+	change, err := c.SetLimit(testContext(t), name, "alice", permits)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return change
+}
+
+// wantLimits checks the limits that a client can list, as in "a: paused by alice; b: limited to 5 by alice".
+func wantLimits(t *testing.T, c *client.Client, want string) {
+	t.Helper()
+	limits, err := c.Limits(testContext(t), "")
+	var texts []string
+	for _, l := range limits {
+		texts = append(texts, l.Name+": "+l.String())
+	}
+	if got := strings.Join(texts, "; "); got != want || err != nil {
+		t.Errorf("the limits are %q, %v, want %q", got, err, want)
+	}
+}
+
+func TestLimitOutlivesFailoverAndIsReported(t *testing.T) {
+	testutil.Slow(t)
+	simulate(t, func(t *testing.T) {
+		s := startWithMetrics(t, 3, nil)
+		c := s.client()
+		pool := sema.Terms{Permits: 4}
+		mustHold(t, c.WithTerms(pool), "a", time.Hour)
+		if got := setLimit(t, localClient(t, s.follower()), "a", 1); got != (sema.LimitChange{Holding: 1, PermitLimit: 4}) {
+			t.Errorf("got %+v, want one holder that states 4 permits", got)
+		}
+		setLimit(t, c, "b", 0)
+		setLimit(t, c, "c", 0)
+		s.wantSum(1, "sema_limits", "state=limited")
+		s.wantSum(2, "sema_limits", "state=paused")
+		status, err := c.Status(testContext(t))
+		if limited, paused := status.Limits(); limited != 1 || paused != 2 || err != nil {
+			t.Errorf("the status has %d limited and %d paused names, %v", limited, paused, err)
+		}
+		waiter := beginWait(t, c.WithTerms(pool), "a", time.Hour)
+		if limit := waiter.first.Holder.Limit(); limit == nil || limit.String() != "limited to 1 by alice" {
+			t.Errorf("the waiter sees the limit %v", limit)
+		}
+
+		s.kill(s.leader().ID())
+		wantLimits(t, c, "a: limited to 1 by alice; b: paused by alice; c: paused by alice")
+		for name, want := range map[string]string{"a": ", and is limited to 1 by alice", "b": `"b" is paused by alice since `} {
+			refusal := &sema.HeldError{Info: acquire(t, c.WithTerms(pool), name, "late", time.Hour)}
+			if refusal.Info.Status != sema.OwnedBySomeoneElse || !strings.Contains(refusal.Error(), want) {
+				t.Errorf("got %v: %v, want a refusal with %q", refusal.Info.Status, refusal, want)
+			}
+		}
+		if change, err := c.ClearLimit(testContext(t), "a"); err != nil || change.Previous.Permits != 1 {
+			t.Errorf("got %+v, %v, want the previous limit", change, err)
+		}
+		waiter.granted(t)
+	})
+}
+
+func TestWaiterReclaimsExpiredHolderUnderLimit(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := startHarness(t, 1, nil).client()
+		pool := sema.Terms{Permits: 4}
+		mustHold(t, c.WithTerms(pool), "a", time.Second)
+		setLimit(t, c, "a", 0)
+		waiter := beginWait(t, c.WithTerms(pool), "a", time.Hour)
+		time.Sleep(3 * time.Second)
+		setLimit(t, c, "a", 1)
+		if holders := waiter.granted(t).Sharing().Holders; holders != 1 {
+			t.Errorf("the name has %d holders, want 1", holders)
+		}
+	})
+}
+
+func TestOnlyTheFirstValidLimitRaisesFeatureLevel(t *testing.T) {
+	testutil.Slow(t)
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		c := h.client()
+		if _, err := c.ClearLimit(testContext(t), "a"); err != nil {
+			t.Error(err)
+		}
+		wantLimits(t, c, "")
+		limiter := semav1.NewLimiterClient(h.dialGRPC(h.follower()))
+		one := &semav1.SetLimitRequest_Permits{Permits: 1}
+		for _, m := range []*semav1.SetLimitRequest{
+			{Name: "a", Owner: "alice"},
+			{Name: "a", Owner: "alice", Change: &semav1.SetLimitRequest_Clear{}},
+			{Name: "a", Owner: "alice", Change: &semav1.SetLimitRequest_Permits{Permits: 1<<32 - 1}},
+			{Name: "a\n", Owner: "alice", Change: one},
+			{Name: "a", Change: one},
+			{Name: "a", Owner: "alice", Change: one, Attempt: &semav1.Attempt{Client: []byte{1}, Seq: 1}},
+			{Name: "a", Owner: "alice", Change: one, Attempt: &semav1.Attempt{Client: []byte("0123456789abcdef")}},
+		} {
+			if _, err := limiter.SetLimit(testContext(t), m); !errors.Is(wire.ErrorFromStatus(err), sema.ErrInvalid) {
+				t.Errorf("%v: got %v, want ErrInvalid", m, err)
+			}
+		}
+		time.Sleep(time.Minute)
+		if level := h.leader().Level(); level != fsm.LevelSwap {
+			t.Fatalf("without a limit, the feature level is %d, want that of abcf784b", level)
+		}
+		setLimit(t, c, "a", 1)
+		if level := h.leader().Level(); level != fsm.LevelLimits {
+			t.Errorf("with a limit, the feature level is %d", level)
+		}
+		h.kill(h.follower().ID())
+		setLimit(t, c, "a", 2) // later limits need only a majority
+	})
+}
+
+func TestFirstLimitNamesOlderMember(t *testing.T) {
+	testutil.Slow(t)
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		old := h.follower().ID()
+		h.restartWith(old, func(cfg *cluster.Config) { cfg.Host.Level = fsm.LevelLimits - 1 })
+		c := h.client()
+		if _, err := c.SetLimit(testContext(t), "a", "alice", 0); !errors.Is(err, sema.ErrUpgrading) ||
+			!strings.HasSuffix(err.Error(), "remove "+old+" (older version)") {
+			t.Errorf("got %v, want ErrUpgrading that names %s", err, old)
+		}
+		mustHold(t, c, "a", time.Hour)
+		h.restartWith(old, upgrade)
+		setLimit(t, c, "a", 0)
+	})
+}
+
+// A member that hangs is named before the client's try times out. It makes no upgrade unfinished.
+func TestFirstLimitNamesUnreachableMember(t *testing.T) {
+	testutil.Slow(t)
+	testcluster.Run(t, testcluster.Options{ElectionTimeout: 3 * time.Second}, func(t *testing.T, c *testcluster.Cluster) {
+		leader := c.Leader()
+		c.Eventually("the feature level is raised", func() error {
+			if level := leader.Level(); level != fsm.AutomaticLevel {
+				return fmt.Errorf("it is %d", level)
+			}
+			return nil
+		})
+		missing := c.Follower().ID()
+		c.Isolate(missing)
+		cl := c.ClientOf(leader.ID())
+		if _, err := cl.SetLimit(testContext(t), "a", "alice", 0); !errors.Is(err, sema.ErrUpgrading) ||
+			!strings.HasSuffix(err.Error(), "remove "+missing+" (unreachable)") {
+			t.Errorf("got %v, want ErrUpgrading that names %s", err, missing)
+		}
+		status, err := cl.Status(testContext(t))
+		if warnings := strings.Join(status.Warnings(), "\n"); err != nil || strings.Contains(warnings, "upgrade") {
+			t.Errorf("got the warnings %q, %v", warnings, err)
+		}
+	})
+}
+
+// A clear before the first limit is not a command of feature level 7, but is decided once all the same.
+func TestDelayedClearCannotUndoFirstLimit(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 1, nil)
+		clearing := wire.LimitRequest{Name: "a", Clear: true, Attempt: sema.Attempt{Client: session.NewClientID(), Seq: 1, LowestOpen: 1}}
+		if _, err := h.leader().Backend().SetLimit(t.Context(), clearing); err != nil {
+			t.Fatal(err)
+		}
+		setLimit(t, h.client(), "a", 0)
+		if change, err := h.leader().Backend().SetLimit(t.Context(), clearing); err != nil || !change.Repeated {
+			t.Errorf("the duplicate: got %+v, %v", change, err)
+		}
+		wantLimits(t, h.client(), "a: paused by alice")
+	})
+}
+
+func TestFullClusterAcceptsLimits(t *testing.T) {
+	testutil.Slow(t)
+	simulate(t, func(t *testing.T) {
+		h, _ := startWithMemory(t, 1, 200_000)
+		fillCluster(t, h.leader(), "job/")
+		setLimit(t, h.client(), "new", 0)
+	})
+}
+
+func TestLimitsAreAuthorizedRedactedAndAudited(t *testing.T) {
+	testutil.Slow(t)
+	simulate(t, func(t *testing.T) {
+		file := writeAccessFile(t, `{identities: [{name: operator, tokens: ["`+flooder.Hash().String()+`"]},
+  {name: worker, tokens: ["`+worker.Hash().String()+`"]}, {name: reader, tokens: ["`+reader.Hash().String()+`"]}],
+ rules: [{who: [operator], names: [""], rights: [force]}, {who: [worker], names: [""], rights: [acquire]},
+  {who: [reader], names: ["a"], rights: [read]}]}`)
+		h := startHarness(t, 3, func(c *cluster.Config) { c.AccessFile = file })
+		operatorClient := h.clientAt(h.follower(), flooder, false)
+		workerClient := h.clientAs(worker)
+		readerClient := h.clientAs(reader)
+		setLimit(t, operatorClient, "b", 0)
+		setLimit(t, operatorClient, "a", 7)
+		if previous := setLimit(t, operatorClient, "a", 0).Previous; previous.String() != "limited to 7 by somebody else" {
+			t.Errorf("without the read permission, the previous limit is %v", previous)
+		}
+		if _, err := workerClient.ClearLimit(testContext(t), "a"); !errors.Is(err, sema.ErrDenied) {
+			t.Errorf("clear without the force permission: got %v", err)
+		}
+		if _, err := workerClient.Limits(testContext(t), ""); !errors.Is(err, sema.ErrDenied) {
+			t.Errorf("list without the read permission: got %v", err)
+		}
+		wantLimits(t, readerClient, "a: paused by alice")
+
+		refusal := acquire(t, workerClient, "a", "worker", time.Hour)
+		position := beginWait(t, workerClient.Fork(), "b", time.Hour)
+		defer position.cancel()
+		for _, info := range []sema.Info{refusal, position.first.Holder} {
+			if info.WaitingFor() != sema.PausedName || info.Owner == "alice" || info.Limit().String() != "paused by somebody else" {
+				t.Errorf("the worker sees %+v, waiting for %q, with the limit %v", info, info.WaitingFor(), info.Limit())
+			}
+		}
+		ctx, cancel := context.WithCancel(testContext(t))
+		defer cancel()
+		for change, err := range readerClient.Watch(ctx, "") {
+			if err != nil {
+				t.Fatal(err)
+			}
+			if s := change.Semaphores[0]; s.Reservations[0].WaitingFor != sema.PausedName || s.Limit.String() != "paused by alice" {
+				t.Errorf("the reader watches %+v", s)
+			}
+			break
+		}
+		ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+string(reader))
+		got, err := semav1.NewSemaClient(h.dialGRPC(h.follower())).Get(ctx, &semav1.GetRequest{Name: "a"})
+		if info := got.GetInfo(); info.GetWaitingFor() != sema.PausedName || info.GetLimit().GetOwner() != "alice" {
+			t.Errorf("the reader gets %v, %v", got, err)
+		}
+
+		audited := false
+		for line := range strings.Lines(h.logs.String()) {
+			if strings.Contains(line, "limit changed") && strings.Contains(line, "=operator") && strings.Contains(line, "name=a owner=alice limit=7") {
+				audited = true
+			}
+		}
+		if !audited {
+			t.Error("the audit log has no entry with the identity, the name and the value")
+		}
+	})
+}
