@@ -160,12 +160,8 @@ func TestIsolateRenewsAfterLongWait(t *testing.T) {
 			return nil
 		}, []string{"0s wait", "1h0m0s touch", `1h0m0s notify: "job" was acquired but lost before the response arrived; waiting again`,
 			"1h0m0s wait", "2h0m0s touch", "2h0m0s work", "2h0m10s touch", "2h0m20s touch", "2h0m25s release"}},
-		{"keeps the old deadline if the renewal fails", 20 * time.Second, func(ctx context.Context, nth int) error {
-			if nth == 1 {
-				return sema.ErrOverloaded
-			}
-			return unanswered(ctx)
-		}, []string{"0s wait", "20s touch", "20s work", "21.5s touch", "29.69s stop: sema: hold lost", "29.69s release"}},
+		{"does not start the work if the renewal fails", 20 * time.Second, func(context.Context, int) error { return sema.ErrOverloaded },
+			[]string{"0s wait", "20s touch", "20s release"}},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

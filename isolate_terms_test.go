@@ -9,9 +9,10 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/session"
 )
 
-// sharer is a [sema.Sharer] that can undo an acquire, as the Services of this module can.
+// sharer is a [sema.Sharer] that can undo an acquire, like the fork of a node.
 type sharer struct{ queueScript }
 
 func (s sharer) WithTerms(terms sema.Terms) sema.Service {
@@ -23,6 +24,12 @@ func (s sharer) Undo(context.Context, string) error {
 	s.record("undo")
 	return nil
 }
+
+func (s sharer) End(ctx context.Context, name string) (wasHeld bool, err error) {
+	return true, s.Release(ctx, name)
+}
+
+func (sharer) Locker() session.Locker { return nil }
 
 func TestIsolatePassesLockOptions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -78,17 +85,14 @@ func TestIsolateUndoesGrantThatCannotBeUsed(t *testing.T) {
 	t.Run("first renewal confirmed too late", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			svc := sharer{newQueueScript(grantAfter(time.Minute))}
-			svc.touch = func(ctx context.Context, nth int) error {
-				if nth > 1 {
-					return unanswered(ctx)
-				}
+			svc.touch = func(context.Context, int) error {
 				time.Sleep(sema.DefaultTimeout)
 				return nil
 			}
 			if _, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc.script, 0), opts); !errors.Is(err, sema.ErrLost) {
 				t.Errorf("got %v, want ErrLost", err)
 			}
-			svc.expect(t, terms, "0s wait", "1m0s touch", "1m10s touch", "1m30s undo")
+			svc.expect(t, terms, "0s wait", "1m0s touch", "1m30s undo")
 		})
 	})
 	t.Run("canceled during the work", func(t *testing.T) {

@@ -213,12 +213,8 @@ func TestIsolateRenewsAfterSlowAcquire(t *testing.T) {
 			}
 			return nil
 		}, []string{"0s acquire", "25s touch", "25s acquire", "50s touch", "50s work", "1m0s touch", "1m10s touch", "1m15s release"}},
-		{"keeps the old deadline if the renewal fails", func(ctx context.Context, nth int) error {
-			if nth == 1 {
-				return sema.ErrOverloaded
-			}
-			return unanswered(ctx)
-		}, []string{"0s acquire", "25s touch", "25s work", "26.5s touch", "29.69s stop: sema: hold lost", "29.69s release"}},
+		{"does not start the work if the renewal fails", func(context.Context, int) error { return sema.ErrOverloaded },
+			[]string{"0s acquire", "25s touch", "25s release"}},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

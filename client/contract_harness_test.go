@@ -91,7 +91,7 @@ func (c *leaseCase) upTo(d time.Duration) time.Duration {
 
 func (c *leaseCase) validFor() time.Duration {
 	windDown := c.windDown
-	if windDown == 0 && !c.isolate {
+	if windDown == 0 {
 		windDown = c.ttl / 10
 	}
 	return c.ttl - windDown - c.ttl/100 - 10*time.Millisecond

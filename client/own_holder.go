@@ -42,7 +42,7 @@ type wait struct {
 type origin struct {
 	names    []string
 	at       time.Time
-	stack    [originFrames]uintptr
+	stack    callStack
 	reported bool // guarded by ownHolders.mu
 }
 
@@ -59,9 +59,15 @@ func (o *ownHolders) originOf(hold sema.Info) *origin {
 	if o == nil {
 		return nil
 	}
-	acquired := &origin{names: allNames(hold.Name, hold.Sharing().Also), at: time.Now()}
-	runtime.Callers(3, acquired.stack[:])
-	return acquired
+	return &origin{names: allNames(hold.Name, hold.Sharing().Also), at: time.Now(), stack: currentStack()}
+}
+
+type callStack [originFrames]uintptr
+
+// currentStack omits its caller and that function's caller, which are part of the library.
+func currentStack() (stack callStack) {
+	runtime.Callers(4, stack[:])
+	return stack
 }
 
 // beginWait registers a wait until the caller calls end.

@@ -98,6 +98,7 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 			d.DefaultWindDown = tenthOfTTL
 		case "isolate":
 			d.Args = []string{goDriver(), "-isolate"}
+			d.DefaultWindDown = tenthOfTTL
 			d.AlwaysQueues = true
 		case "cli":
 			cli := semanode

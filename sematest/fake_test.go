@@ -98,9 +98,6 @@ func TestAdvance(t *testing.T) {
 			if !errors.Is(err, sema.ErrHeld) || work.Err() != nil {
 				t.Fatalf("TryLock of a renewed lock = %v, %v, want ErrHeld; holder's context: %v", l, err, work.Err())
 			}
-			if what == "isolate" {
-				return
-			}
 			_ = holder.Close() // simulates a crash
 			f.Advance(31 * time.Second)
 			if _, err := f.TryLock(t.Context(), "a", client.LockOptions{}); err != nil {

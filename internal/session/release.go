@@ -28,7 +28,7 @@ func (s *Session) Release(ctx context.Context, name string) error {
 	return err
 }
 
-// End is like Release, but also reports whether the lock was still held. [sema.Isolate] needs this,
+// End is like Release, but also reports whether the lock was still held. [sema.Isolate] needs this on a node,
 // because another client may have acquired and released the semaphore in the meantime.
 func (s *Session) End(ctx context.Context, name string) (wasHeld bool, err error) {
 	return s.end(ctx, name, s.release)
