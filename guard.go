@@ -152,6 +152,9 @@ func (g *holdGuard) run(ctx context.Context) {
 			return
 		case <-next.C:
 		}
+		if g.lease.Lost() {
+			return
+		}
 		sent := boottime.Now()
 		switch cutoff, err := touch(ctx, g.call.svc, g.hold, g.lease.Sent().Until(g.lease.ValidFor())); {
 		case err == nil:
@@ -168,8 +171,6 @@ func (g *holdGuard) run(ctx context.Context) {
 			return
 		case errors.Is(err, ErrNotHeld):
 			g.lease.Lose()
-			return
-		case g.lease.Lost():
 			return
 		default: // transient failure; retry until the lease expires
 			next.Reset(ttl / 20)
