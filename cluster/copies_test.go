@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/discovery"
 	"github.com/semanode/sema/internal/host"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport"
 )
 
 // clone configures a node called "copy" with the current disk of another one, and a new address.
@@ -61,7 +61,7 @@ func (h *harness) expectQuarantine(id, reason string) {
 
 // listedAt reports whether the leader has committed a membership that lists an initial member at the address.
 func (h *harness) listedAt(id, addr string) bool {
-	return h.leader().Identify(transport.Introduction{ID: id, Member: id}).MemberRaftAddr == addr
+	return h.leader().Identify(discovery.Introduction{ID: id, Member: id}).MemberRaftAddr == addr
 }
 
 // routedNetwork dials the address that route returns.

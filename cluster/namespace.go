@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/semanode/sema/cluster/internal/datadir"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/discovery"
 )
 
 // A Kubernetes namespace that is cloned with its volumes and secrets has the original's cluster ID, certificates and
@@ -26,7 +26,7 @@ func (n *Node) clusterNamespace(r datadir.BootstrapRecord) string {
 }
 
 // checkNamespace returns an error if the node at addr belongs to a cluster in another namespace.
-func (n *Node) checkNamespace(i transport.Identity, addr string) error {
+func (n *Node) checkNamespace(i discovery.Identity, addr string) error {
 	if datadir.NamespacesConflict(i.Namespace, n.cfg.Namespace) {
 		return fmt.Errorf("the node at %s belongs to a cluster in the namespace %q, not %q: "+
 			"check that address, and --namespace (Config.Namespace) on both", addr, i.Namespace, n.cfg.Namespace)

@@ -6,8 +6,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semanode/sema/internal/discovery"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport"
 )
 
 // The checks in copies.go rely on every member to identify its process, which the oldest releases do not. A starting node
@@ -17,7 +17,7 @@ import (
 // exits, because one old binary that is started by mistake could otherwise stop the cluster.
 
 // tooOldError returns the error that stops a starting node if the node at addr has an unsupported protocol.
-func tooOldError(i transport.Identity, addr string) error {
+func tooOldError(i discovery.Identity, addr string) error {
 	return &permanentError{fmt.Errorf("node %s at %s runs a release that is too old to work with this one: %s",
 		i.ID, addr, wire.UpgradePaths)}
 }

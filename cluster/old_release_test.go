@@ -13,42 +13,42 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/discovery"
 	"github.com/semanode/sema/internal/network/raftport"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport"
 )
 
 // fixedIdentity is the discovery service of a node of another release.
-type fixedIdentity transport.Identity
+type fixedIdentity discovery.Identity
 
-func (i fixedIdentity) Identify(transport.Introduction) transport.Identity {
-	return transport.Identity(i)
+func (i fixedIdentity) Identify(discovery.Introduction) discovery.Identity {
+	return discovery.Identity(i)
 }
 
 // tooOld makes an identity that of a release that reports neither a protocol nor its process.
-func tooOld(i *transport.Identity) {
+func tooOld(i *discovery.Identity) {
 	i.Protocol = 0
 	i.Process = [16]byte{}
 }
 
 // replaceWithOtherRelease stops a node, and serves only discovery at its address, with a changed identity.
-func (h *harness) replaceWithOtherRelease(id string, change func(*transport.Identity)) (stop func()) {
+func (h *harness) replaceWithOtherRelease(id string, change func(*discovery.Identity)) (stop func()) {
 	h.t.Helper()
 	addr := h.nodes[id].RaftAddr()
-	identity := h.nodes[id].Identify(transport.Introduction{ID: id, Member: id})
+	identity := h.nodes[id].Identify(discovery.Introduction{ID: id, Member: id})
 	change(&identity)
 	h.close(id)
 	return h.serveIdentity(id, addr, identity)
 }
 
 // serveIdentity serves discovery at addr, on the network of the node with the given ID.
-func (h *harness) serveIdentity(id, addr string, identity transport.Identity) (stop func()) {
+func (h *harness) serveIdentity(id, addr string, identity discovery.Identity) (stop func()) {
 	h.t.Helper()
 	lis, err := h.cfgs[id].Host.Network.Listen(h.t.Context(), addr)
 	testutil.Must(h.t, err)
 	mux := raftport.NewMux(raftport.MuxConfig{Listener: lis, Logger: hclog.NewNullLogger()})
-	server := transport.NewDoorServer(fixedIdentity(identity))
+	server := discovery.NewServer(fixedIdentity(identity))
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = server.Serve(mux.Listener(raftport.GuestStream)) })
 	stop = sync.OnceFunc(func() {
@@ -88,10 +88,10 @@ func TestStartingMemberExitsIfAnotherIsTooOld(t *testing.T) {
 }
 
 func TestMemberStartsBesideSupportedProtocols(t *testing.T) {
-	for name, change := range map[string]func(*transport.Identity){
-		"none stated, as in abcf784b": func(i *transport.Identity) { i.Protocol = 0 },
-		"a later one":                 func(i *transport.Identity) { i.Protocol = wire.CurrentProtocol + 1 },
-		"too old, but not a member":   func(i *transport.Identity) { tooOld(i); i.Member = "" },
+	for name, change := range map[string]func(*discovery.Identity){
+		"none stated, as in abcf784b": func(i *discovery.Identity) { i.Protocol = 0 },
+		"a later one":                 func(i *discovery.Identity) { i.Protocol = wire.CurrentProtocol + 1 },
+		"too old, but not a member":   func(i *discovery.Identity) { tooOld(i); i.Member = "" },
 	} {
 		runSimulated(t, name, func(t *testing.T) {
 			h := startHarness(t, 3, nil)
@@ -140,7 +140,7 @@ func TestLeaderNeitherAddsNorMovesNodeThatIsTooOld(t *testing.T) {
 		h.awaitCurrentLevel()
 		_, follower, _ := h.roles()
 		addr := h.nodes[follower].RaftAddr()
-		identity := h.nodes[follower].Identify(transport.Introduction{ID: follower, Member: follower})
+		identity := h.nodes[follower].Identify(discovery.Introduction{ID: follower, Member: follower})
 		tooOld(&identity)
 		h.replaceWithOtherRelease(follower, tooOld)
 		copyAddr := h.freeAddr()
@@ -172,7 +172,7 @@ func TestNodeStatesItsProtocol(t *testing.T) {
 		dial := func(ctx context.Context, addr string) (net.Conn, error) {
 			return mux.Dial(ctx, raftport.GuestStream, addr, "")
 		}
-		got, err := transport.AskDoor(t.Context(), h.leader().RaftAddr(), dial, transport.Introduction{ID: "n2"})
+		got, err := discovery.Fetch(t.Context(), h.leader().RaftAddr(), dial, discovery.Introduction{ID: "n2"})
 		if err != nil || got.Protocol != wire.CurrentProtocol {
 			t.Errorf("got the protocol %d, %v; want %d", got.Protocol, err, wire.CurrentProtocol)
 		}

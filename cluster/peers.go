@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/cluster/internal/member"
+	"github.com/semanode/sema/internal/discovery"
 	"github.com/semanode/sema/internal/network/raftport"
 	"github.com/semanode/sema/internal/rpcclient"
-	"github.com/semanode/sema/transport"
 )
 
 // An address can lead to the wrong process: containers swap IP addresses, DNS lags behind, and a node restarts with an
@@ -77,7 +77,7 @@ func (n *Node) prunePeers(ctx context.Context) {
 
 // checkIdentity returns an error unless i describes a process with the member's disk. That process may still be
 // bootstrapping or joining.
-func (n *Node) checkIdentity(s raft.Server, i transport.Identity) error {
+func (n *Node) checkIdentity(s raft.Server, i discovery.Identity) error {
 	id := member.NodeID(s.ID)
 	otherCluster := i.ClusterID != [16]byte{} && hex.EncodeToString(i.ClusterID[:]) != n.clusterID()
 	switch {

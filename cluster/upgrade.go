@@ -14,8 +14,8 @@ import (
 	"github.com/semanode/sema/cluster/internal/leader"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/discovery"
 	"github.com/semanode/sema/internal/wakeup"
-	"github.com/semanode/sema/transport"
 )
 
 const (
@@ -143,7 +143,7 @@ func (n *Node) lowestLevel(ctx context.Context, wanted int) (lowest int, outdate
 // identifiedMember is a member's response to discovery.
 type identifiedMember struct {
 	server   raft.Server
-	identity transport.Identity
+	identity discovery.Identity
 	err      error
 }
 

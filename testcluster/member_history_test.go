@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/discovery"
 )
 
 const (
@@ -73,7 +73,7 @@ func (h *memberHistory) recordMembership(entry *raft.Log) {
 func (h *memberHistory) candidates() (all memberships) {
 	for _, m := range h.c.machines {
 		if n := m.running(); n != nil {
-			h.committed = max(h.committed, n.Identify(transport.Introduction{}).MembershipIndex)
+			h.committed = max(h.committed, n.Identify(discovery.Introduction{}).MembershipIndex)
 		}
 	}
 	h.mu.Lock()

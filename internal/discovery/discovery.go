@@ -1,7 +1,10 @@
-package transport
+// Package discovery implements the gRPC service sema.v1.Door, with which a node learns the identity of another node
+// before it has joined the cluster, or after it may have been removed.
+package discovery
 
 import (
 	"context"
+	"errors"
 	"net"
 	"time"
 
@@ -14,7 +17,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Introduction describes the node that calls a [Door].
+// Introduction describes the node that requests an [Identity].
 type Introduction struct {
 	ID          string
 	Incarnation [16]byte
@@ -49,8 +52,8 @@ type Identity struct {
 	Protocol    wire.Protocol
 }
 
-// Door is the discovery service for nodes that have not joined yet or may have been removed.
-type Door interface {
+// Identifier is a node that responds to discovery requests.
+type Identifier interface {
 	Identify(in Introduction) Identity
 }
 
@@ -58,12 +61,12 @@ type Door interface {
 // members.
 const maxIdentityBytes = 64 << 10
 
-// DoorServer serves a [Door] on the Raft port, to any peer that can reach the port.
-type DoorServer struct{ grpc *grpc.Server }
+// Server serves an [Identifier] on the Raft port, to any peer that can reach the port.
+type Server struct{ grpc *grpc.Server }
 
-// NewDoorServer returns a DoorServer that is not serving yet.
-func NewDoorServer(d Door) *DoorServer {
-	s := &DoorServer{grpc.NewServer(
+// NewServer returns a Server that is not serving yet.
+func NewServer(node Identifier) *Server {
+	s := &Server{grpc.NewServer(
 		grpc.ForceServerCodecV2(wire.Codec),
 		grpc.MaxRecvMsgSize(4<<10),
 		grpc.MaxConcurrentStreams(16),
@@ -77,27 +80,34 @@ func NewDoorServer(d Door) *DoorServer {
 			Timeout:               5 * time.Second,
 		}),
 	)}
-	semav1.RegisterDoorServer(s.grpc, doorHandler{door: d})
+	semav1.RegisterDoorServer(s.grpc, handler{node: node})
 	return s
 }
 
-// Serve accepts connections on lis until Stop is called, like [Server.Serve].
-func (s *DoorServer) Serve(lis net.Listener) error { return untilStopped(s.grpc.Serve(lis)) }
-
-// Stop closes all connections immediately and waits for the server to exit. It is idempotent.
-func (s *DoorServer) Stop() { s.grpc.Stop() }
-
-type doorHandler struct {
-	semav1.UnimplementedDoorServer
-	door Door
+// Serve accepts connections on lis until Stop is called, and then closes lis. If Stop has already been called, it returns
+// immediately.
+func (s *Server) Serve(lis net.Listener) error {
+	err := s.grpc.Serve(lis)
+	if errors.Is(err, grpc.ErrServerStopped) {
+		return nil
+	}
+	return err
 }
 
-func (h doorHandler) Identify(_ context.Context, m *semav1.IdentifyRequest) (*semav1.IdentifyResponse, error) {
+// Stop closes all connections immediately and waits for the server to exit. It is idempotent.
+func (s *Server) Stop() { s.grpc.Stop() }
+
+type handler struct {
+	semav1.UnimplementedDoorServer
+	node Identifier
+}
+
+func (h handler) Identify(_ context.Context, m *semav1.IdentifyRequest) (*semav1.IdentifyResponse, error) {
 	in := Introduction{ID: m.GetId(), Incarnation: idFromWire(m.GetIncarnation()), Member: m.GetMember()}
 	if err := wire.ValidateNodeID(in.ID); err != nil {
 		return nil, wire.ErrorToStatus(err)
 	}
-	i := h.door.Identify(in)
+	i := h.node.Identify(in)
 	resp := &semav1.IdentifyResponse{Id: i.ID, Incarnation: i.Incarnation[:], ClusterName: i.ClusterName,
 		Founders: i.Founders, Restored: i.Restored, FounderDisks: i.Disks, Member: i.Member, Founded: i.Founded,
 		Known: i.Known[:], MembershipIndex: i.MembershipIndex, IsMember: i.IsMember, LeaderRaftAddr: i.LeaderRaftAddr,
@@ -117,8 +127,8 @@ func idFromWire(b []byte) (i [16]byte) {
 	return i
 }
 
-// AskDoor connects to the node at addr, requests its identity and closes the connection.
-func AskDoor(ctx context.Context, addr string, dial func(ctx context.Context, addr string) (net.Conn, error),
+// Fetch connects to the node at addr, requests its identity and closes the connection.
+func Fetch(ctx context.Context, addr string, dial func(ctx context.Context, addr string) (net.Conn, error),
 	in Introduction) (Identity, error) {
 	conn, err := grpc.NewClient("passthrough:///"+addr,
 		grpc.WithContextDialer(dial),
