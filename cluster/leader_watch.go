@@ -81,7 +81,7 @@ func (w *leaderWatcher) forwardingFailures() int {
 	return w.failures
 }
 
-// AwaitLeader implements [transport.Leaders].
+// AwaitLeader implements [dispatch.Leaders].
 func (w *leaderWatcher) AwaitLeader(ctx context.Context, failed sema.Leader) (sema.Leader, error) {
 	for {
 		leader, changed := w.get()

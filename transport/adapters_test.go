@@ -43,9 +43,9 @@ func forEveryAdapter(t *testing.T, test func(*testing.T, adapter)) {
 					cfg.MaxConns = 100
 					cfg.Calls = a.calls
 					cfg.Peers = newPeers(t)
-					cfg.HTTP = transport.HTTPServiceFunc(func(g *transport.Gateway) http.Handler {
+					cfg.HTTP = func(g *transport.Gateway) http.Handler {
 						return httpapi.New(httpapi.Config{Backend: func(r *http.Request) httpapi.Backend { return g.Backend(r) }})
-					})
+					}
 				})
 				a.leader = &a.Node
 				if role == "follower" {

@@ -48,7 +48,7 @@ type limitedNode struct {
 func serveLimited(t *testing.T, change func(*transport.ServerConfig)) *limitedNode {
 	n := &limitedNode{t: t, elected: make(chan struct{})}
 	n.cfg = transport.ServerConfig{NodeID: "n1", Leaders: n, Waits: dispatch.NewWaits("n1", callBudget), MaxConns: 1000,
-		HTTP: transport.HTTPServiceFunc(serveHTTPAPI)}
+		HTTP: serveHTTPAPI}
 	if change != nil {
 		change(&n.cfg)
 	}
@@ -65,7 +65,7 @@ func serveHTTPAPI(g *transport.Gateway) http.Handler {
 	return httpapi.New(httpapi.Config{Backend: func(r *http.Request) httpapi.Backend { return g.Backend(r) }})
 }
 
-// AwaitLeader implements [transport.Leaders].
+// AwaitLeader implements [dispatch.Leaders].
 func (n *limitedNode) AwaitLeader(ctx context.Context, _ sema.Leader) (sema.Leader, error) {
 	select {
 	case <-n.elected:
@@ -466,13 +466,13 @@ func TestUnauthenticatedRequestsReserveNoMemory(t *testing.T) {
 		node := serveSecured(t, false, func(cfg *transport.ServerConfig) {
 			cfg.Waits = waits
 			cfg.MaxConns = 100
-			cfg.HTTP = transport.HTTPServiceFunc(func(g *transport.Gateway) http.Handler {
+			cfg.HTTP = func(g *transport.Gateway) http.Handler {
 				return http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 					_, release, _ := g.Backend(r).Reserve(r.Context(), wire.PriorityOrdinary, 0)
 					defer release()
 					reserved, _ = waits.CallMemory()
 				})
-			})
+			}
 		})
 		for token, want := range map[string]uint64{"": 0, string(shipping): dispatch.ExclusiveCallBytes} {
 			client := adaptertest.Adapters["http"](t, adaptertest.Target{Addr: node.addr, Token: token, Dial: dialer(t)})

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/dispatch"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/testutil"
@@ -46,13 +47,13 @@ func serve(t testing.TB, id string, peers *rpcclient.Peers) *testNode {
 }
 
 // serveAwaiting starts a node whose calls wait for a leader.
-func serveAwaiting(t testing.TB, id string, peers *rpcclient.Peers, leaders transport.Leaders) *testNode {
+func serveAwaiting(t testing.TB, id string, peers *rpcclient.Peers, leaders dispatch.Leaders) *testNode {
 	t.Helper()
 	return serveBackend(t, id, nil, peers, leaders)
 }
 
 // serveBackend starts a node with the given backend.
-func serveBackend(t testing.TB, id string, backend wire.Backend, peers *rpcclient.Peers, leaders transport.Leaders) *testNode {
+func serveBackend(t testing.TB, id string, backend wire.Backend, peers *rpcclient.Peers, leaders dispatch.Leaders) *testNode {
 	t.Helper()
 	return serveWith(t, transport.ServerConfig{NodeID: id, Backend: backend, Peers: peers, Leaders: leaders})
 }

@@ -41,7 +41,7 @@ import (
 
 // gatewayService serves some methods through the Gateway. The path is the full gRPC method name, the
 // body is the request in JSON, and the Status header has the gRPC code.
-var gatewayService = transport.HTTPServiceFunc(func(g *transport.Gateway) http.Handler {
+func gatewayService(g *transport.Gateway) http.Handler {
 	c := semav1.NewSemaClient(g)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
@@ -75,7 +75,7 @@ var gatewayService = transport.HTTPServiceFunc(func(g *transport.Gateway) http.H
 			_, _ = io.WriteString(w, protojson.Format(response))
 		}
 	})
-})
+}
 
 // httpClient is a client of gatewayService.
 type httpClient struct {
@@ -482,9 +482,9 @@ func TestHTTPConnectionTimeouts(t *testing.T) {
 		{"idle", request + "\r\n", 0, "HTTP/1.1 204 ", 2 * time.Minute},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			server := transport.NewServer(transport.ServerConfig{NodeID: "n1", Backend: new(fakenode.Node), MaxConns: 10, HTTP: transport.HTTPServiceFunc(func(*transport.Gateway) http.Handler {
+			server := transport.NewServer(transport.ServerConfig{NodeID: "n1", Backend: new(fakenode.Node), MaxConns: 10, HTTP: func(*transport.Gateway) http.Handler {
 				return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
-			})})
+			}})
 			lis := make(pipeListener)
 			var wg sync.WaitGroup
 			wg.Go(func() { _ = server.Serve(lis) })
@@ -532,9 +532,9 @@ func TestPanicOverHTTPEndsTheProcess(t *testing.T) {
 		}
 		return
 	}
-	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: transport.HTTPServiceFunc(func(*transport.Gateway) http.Handler {
+	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: func(*transport.Gateway) http.Handler {
 		return http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("oh") })
-	})})
+	}})
 	if err := newHTTPClient(t, node.addr, nil).acquire("a"); err != nil {
 		t.Log(err)
 	}

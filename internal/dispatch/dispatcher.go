@@ -47,7 +47,8 @@ type Config struct {
 
 // Leaders tracks the current leader.
 type Leaders interface {
-	// AwaitLeader waits for a leader other than failed. It returns an error only if ctx is done.
+	// AwaitLeader waits for a leader other than failed, and returns it. Pass a zero Leader to accept any leader. It
+	// returns an error only if ctx is done.
 	AwaitLeader(ctx context.Context, failed sema.Leader) (sema.Leader, error)
 }
 
