@@ -7,13 +7,13 @@ import (
 	"github.com/semanode/sema"
 )
 
-// ClientRetention is the minimum time for which a node remembers that an identity used a client ID.
+// clientRetention is the minimum time for which a node remembers that an identity used a client ID.
 // The maximum is twice as long. The state machine remembers clients for the same period.
-const ClientRetention = time.Hour
+const clientRetention = time.Hour
 
 // clientSet holds the client IDs of an identity that has a limit on them. Like the state machine, it
 // keeps two generations. Each request moves its client into the current generation. After each
-// [ClientRetention], the previous generation is dropped and the current one replaces it.
+// clientRetention, the previous generation is dropped and the current one replaces it.
 //
 // The limit applies to both generations together. Otherwise every generation could admit a full set of
 // new clients in addition to the known ones that are still active.
@@ -35,7 +35,7 @@ func (c *Control) Client(id *Identity, client sema.ClientID) error {
 		if !c.Policy().countsClients(id.name) {
 			return nil
 		}
-		return &clientSet{current: map[sema.ClientID]struct{}{}, rotateAt: now.Add(ClientRetention)}
+		return &clientSet{current: map[sema.ClientID]struct{}{}, rotateAt: now.Add(clientRetention)}
 	})
 	if set == nil { // the limit was just removed, so a new set would never be dropped
 		return nil
@@ -72,10 +72,10 @@ func (set *clientSet) rotate(now time.Time) {
 	}
 	set.previous = set.current
 	set.current = map[sema.ClientID]struct{}{}
-	if late >= ClientRetention { // long enough for two rotations
+	if late >= clientRetention { // long enough for two rotations
 		set.previous = nil
 	}
-	set.rotateAt = set.rotateAt.Add(late.Truncate(ClientRetention) + ClientRetention)
+	set.rotateAt = set.rotateAt.Add(late.Truncate(clientRetention) + clientRetention)
 }
 
 // limitError returns the error for a new client beyond the limit. Its RetryAfter is the time until a
@@ -83,7 +83,7 @@ func (set *clientSet) rotate(now time.Time) {
 func (set *clientSet) limitError(id *Identity, now time.Time) error {
 	wait := set.rotateAt.Sub(now)
 	if len(set.previous) == 0 {
-		wait += ClientRetention
+		wait += clientRetention
 	}
 	return &sema.LimitError{Of: "clients for identity " + id.name, Most: uint64(id.limits.Clients),
 		RetryAfter: (wait + time.Second - 1).Truncate(time.Second)}

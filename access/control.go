@@ -296,7 +296,7 @@ func read(path workdir.File) ([]byte, error) {
 		return nil, fmt.Errorf("access file: %w", secret.Error(err))
 	}
 	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, MaxFileBytes+1))
+	data, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
 	if err != nil {
 		return nil, fmt.Errorf("access file: %w", secret.Error(err))
 	}

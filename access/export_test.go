@@ -1,5 +1,12 @@
 package access
 
+const (
+	ClientRetention = clientRetention
+	MaxFileBytes    = maxFileBytes
+)
+
+var ParseHash = parseHash
+
 // Clients returns how many clients of an identity are remembered, and how many identities have any.
 func (c *Control) Clients(name string) (of, identities int) {
 	c.clients.mu.Lock()

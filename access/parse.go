@@ -22,10 +22,10 @@ import (
 
 // Limits of an access file.
 const (
-	MaxFileBytes     = textfile.MaxBytes
-	MaxIdentities    = 4096
+	maxFileBytes     = textfile.MaxBytes
+	maxIdentities    = 4096
 	MaxIdentityBytes = identity.MaxNameBytes // length of an identity's name, which is stored in log entries
-	MaxPrefixes      = identity.MaxPrefixes  // per identity and permission; they are sent with each List
+	maxPrefixes      = identity.MaxPrefixes  // per identity and permission; they are sent with each List
 	maxTokens        = 16                    // per identity; rotating a token needs only two
 	maxErrors        = 100                   // errors or warnings reported at once
 	maxGrants        = 1 << 20
@@ -34,7 +34,7 @@ const (
 // Parse parses an access file. It returns all errors, joined. Each is a [sema.InvalidError] whose
 // Field starts with the line number.
 func Parse(data []byte) (*Policy, error) {
-	if len(data) > MaxFileBytes {
+	if len(data) > maxFileBytes {
 		return nil, &sema.InvalidError{Field: "access file", Value: strconv.Itoa(len(data)) + " bytes or more", Limit: "at most 1 MiB"}
 	}
 	root, err := document(data)

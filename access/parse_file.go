@@ -28,9 +28,9 @@ func (p *parser) file(n *yaml.Node) {
 		return
 	}
 	seen := p.mapping(n, "access file",
-		section{"identities", func(n *yaml.Node, path string) { p.each(n, path, MaxIdentities, p.identity) }},
+		section{"identities", func(n *yaml.Node, path string) { p.each(n, path, maxIdentities, p.identity) }},
 		section{"groups", p.readGroups},
-		section{"rules", func(n *yaml.Node, path string) { p.each(n, path, MaxIdentities, p.rule) }},
+		section{"rules", func(n *yaml.Node, path string) { p.each(n, path, maxIdentities, p.rule) }},
 		section{"limits", func(n *yaml.Node, path string) { p.readLimits(n, path, &p.limits) }},
 		section{"required", p.boolean(&p.policy.required)},
 		section{"cluster", func(n *yaml.Node, path string) {
@@ -52,7 +52,7 @@ func (p *parser) identity(n *yaml.Node, path string) {
 			var sections []section
 			for _, kind := range []string{kindCN, kindDNS, kindURI} {
 				sections = append(sections, section{kind, func(n *yaml.Node, path string) {
-					p.each(n, path, MaxPrefixes, func(n *yaml.Node, path string) { p.certificate(n, path, kind, id) })
+					p.each(n, path, maxPrefixes, func(n *yaml.Node, path string) { p.certificate(n, path, kind, id) })
 				}})
 			}
 			p.mapping(n, path, sections...)
@@ -117,7 +117,7 @@ func (p *parser) tokens(n *yaml.Node, path string, id *Identity) {
 }
 
 func (p *parser) token(n *yaml.Node, path string, id *Identity) {
-	hash, ok := ParseHash(n.Value)
+	hash, ok := parseHash(n.Value)
 	switch {
 	case n.Kind != yaml.ScalarNode || n.ShortTag() == "!!null":
 		p.reject(n.Line, path, kindOf(n), "a string (quote it if YAML reads it as another type)")
@@ -161,7 +161,7 @@ func (p *parser) readGroups(n *yaml.Node, path string) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		name := p.newName(n.Content[i], path, "a group")
 		var members []string
-		p.texts(n.Content[i+1], path+"."+n.Content[i].Value, MaxIdentities, &members)
+		p.texts(n.Content[i+1], path+"."+n.Content[i].Value, maxIdentities, &members)
 		if name != "" {
 			p.groups[name] = group{n.Content[i].Line, members}
 		}
@@ -171,9 +171,9 @@ func (p *parser) readGroups(n *yaml.Node, path string) {
 func (p *parser) rule(n *yaml.Node, path string) {
 	r := rule{line: n.Line}
 	seen := p.mapping(n, path,
-		section{"who", func(n *yaml.Node, path string) { p.texts(n, path, MaxIdentities, &r.who) }},
+		section{"who", func(n *yaml.Node, path string) { p.texts(n, path, maxIdentities, &r.who) }},
 		section{"names", func(n *yaml.Node, path string) {
-			p.each(n, path, MaxPrefixes, func(n *yaml.Node, path string) {
+			p.each(n, path, maxPrefixes, func(n *yaml.Node, path string) {
 				if prefix, ok := p.text(n, path); ok {
 					if prefix != "" && sema.ValidateName(prefix) != nil {
 						p.reject(n.Line, path, prefix, "a valid name prefix")
@@ -255,9 +255,9 @@ func (p *parser) build() {
 	for _, id := range p.identities {
 		for right := range Admin {
 			id.names[right] = newPrefixes(granted[id][right])
-			if n := len(id.names[right]); n > MaxPrefixes {
+			if n := len(id.names[right]); n > maxPrefixes {
 				p.reject(1, "rules", fmt.Sprintf("%d name prefixes with the permission %v for %s", n, right, id.name),
-					fmt.Sprintf("at most %d", MaxPrefixes))
+					fmt.Sprintf("at most %d", maxPrefixes))
 			}
 		}
 	}

@@ -61,7 +61,7 @@ type Limits struct {
 	// identity. Burst is the number that it accepts at once.
 	Requests, Burst uint32
 	// Clients limits the number of distinct client IDs that the identity may use at one node within
-	// one to two times [ClientRetention].
+	// one to two hours.
 	Clients uint32
 }
 

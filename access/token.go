@@ -38,8 +38,8 @@ type Hash [sha256.Size]byte
 // String returns the hash in the format of the access file.
 func (h Hash) String() string { return hashPrefix + hex.EncodeToString(h[:]) }
 
-// ParseHash is the inverse of [Hash.String].
-func ParseHash(text string) (h Hash, ok bool) {
+// parseHash is the inverse of [Hash.String].
+func parseHash(text string) (h Hash, ok bool) {
 	digits, found := strings.CutPrefix(text, hashPrefix)
 	if !found || len(digits) != hex.EncodedLen(len(h)) || strings.ToLower(digits) != digits {
 		return Hash{}, false

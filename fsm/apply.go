@@ -48,7 +48,7 @@ func (st *state) apply(c *Command) (r Result) {
 		st.settle()
 	}
 	if st.extra != nil {
-		r.More = NewEffects(st.extra...)
+		r.More = newEffects(st.extra...)
 		st.extra = nil
 	}
 	return r

@@ -9,7 +9,7 @@ import (
 // Limits of a log entry.
 const (
 	MaxCommands   = 1024    // commands per batch
-	MaxBatchBytes = 1 << 20 // encoded size of a batch; enough for MaxCommands of the largest commands with one name
+	maxBatchBytes = 1 << 20 // encoded size of a batch; enough for MaxCommands of the largest commands with one name
 )
 
 // MaxWaiting is the maximum length of a semaphore's queue. Replicas must agree on it, so changing
@@ -140,8 +140,8 @@ type Result struct {
 // *Effects is empty.
 type Effects struct{ list []Effect }
 
-// NewEffects returns a list of the given effects, or nil if there are none.
-func NewEffects(list ...Effect) *Effects {
+// newEffects returns a list of the given effects, or nil if there are none.
+func newEffects(list ...Effect) *Effects {
 	if len(list) == 0 {
 		return nil
 	}

@@ -3,12 +3,26 @@ package fsm
 import (
 	"context"
 	"fmt"
+	"io"
 	"math"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/deadlock"
 	"github.com/semanode/sema/internal/nesting"
 )
+
+const MaxBatchBytes = maxBatchBytes
+
+var (
+	ErrMalformed = errMalformed
+	NewEffects   = newEffects
+)
+
+// CheckSnapshot is CheckSnapshotAt for this build.
+func CheckSnapshot(r io.Reader) error { return CheckSnapshotAt(r, Level) }
+
+// CheckSnapshotAt is CheckSnapshotWithin without a memory limit.
+func CheckSnapshotAt(r io.Reader, level int) error { return CheckSnapshotWithin(r, level, 0) }
 
 // SmallWaitView is WaitView with the given limits; see viewLimits.
 func (m *Machine) SmallWaitView(nested map[sema.Attempt]*nesting.List, now Time, page, waiters, claims, steps int) deadlock.View {

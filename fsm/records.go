@@ -88,7 +88,7 @@ func (r *recordReader) count(b []byte) {
 	r.sum = crc32.Update(r.sum, castagnoli, b)
 }
 
-// truncated converts an unexpected end of the snapshot to [ErrMalformed]. It returns other read errors
+// truncated converts an unexpected end of the snapshot to errMalformed. It returns other read errors
 // unchanged.
 func truncated(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
