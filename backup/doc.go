@@ -1,5 +1,8 @@
-// Package backup reads and writes backup files. The reader treats its input as untrusted, because a
-// file may be corrupt or malicious.
+// Package backup is not meant for applications, apart from the [Summary] that package cluster returns. All other names can
+// change in any release.
+//
+// The package reads and writes backup files. The reader treats its input as untrusted, because a file may be corrupt or
+// malicious.
 //
 // A backup file wraps a snapshot of package fsm. See docs/operating/backup.md for the procedures. Use
 // [client.Client.Save] to back up a running cluster, [cluster.SaveDirectory] to back up a stopped

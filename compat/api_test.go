@@ -24,6 +24,10 @@ var (
 	// taughtPackages are the other packages of the manual. Only the names that it uses must stay.
 	taughtPackages = []string{module + "/cluster", module + "/semaslog", module + "/sematest", module + "/testcluster",
 		module + "/transport/tlsfiles"}
+
+	// reachedNames are what the documented cluster.ReadBackup takes and returns, from packages that are not meant for
+	// applications. The expression matches the start of a line of apidiff.
+	reachedNames = regexp.MustCompile("^" + module + `/(fsm: (New|Machine): |backup: (Summary|Header)[.:])`)
 )
 
 // changedName matches the last identifier of the subject in a message of apidiff, such as "(*Node).Close: removed".
@@ -39,7 +43,7 @@ func TestGoAPI(t *testing.T) {
 		// A new method of an interface breaks its implementations, although no manual can have named it.
 		taughtName := name == nil || manual[name[1]] || strings.HasSuffix(message, ": added")
 		taught := taughtName && slices.Contains(taughtPackages, pkg)
-		if taught || slices.Contains(clientPackages, pkg) {
+		if taught || reachedNames.MatchString(line) || slices.Contains(clientPackages, pkg) {
 			differences = append(differences, line)
 		}
 	}

@@ -1,5 +1,8 @@
-// Package fsm implements Sema's replicated state machine. Applications do not need it: they use package client or
-// cluster. Every node applies the same log entries to the machine and reaches the same state.
+// Package fsm is not meant for applications, which use package client or cluster. They need only [New], for the argument of
+// cluster.ReadBackup. All other names can change in any release.
+//
+// The package implements Sema's replicated state machine. Every node applies the same log entries to the machine and
+// reaches the same state.
 //
 // In this package, a hold is one grant of a semaphore to one holder, a line is a semaphore's FIFO
 // queue, and a ticket is a waiter in that queue. An attempt is an idempotency key. A hold is

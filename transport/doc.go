@@ -1,5 +1,5 @@
-// Package transport implements the gRPC protocol between clients and nodes, and between nodes. Applications do not
-// need it: they use package client or cluster, with the types of package sema.
+// Package transport is not meant for applications, which use package client or cluster, and can change in any release. It
+// implements the gRPC protocol between clients and nodes, and between nodes.
 //
 // An [rpcclient.Stream] multiplexes a client's concurrent calls over one gRPC stream, the Exchange method. A
 // [Server] receives them, as well as calls that use their own gRPC method and, through a [Gateway],

@@ -1,4 +1,4 @@
-// Package protocol defines the messages between the conformance suite and a driver.
+// Package protocol is not meant for applications. It defines the messages between the conformance suite and a driver.
 //
 // The suite writes one [Command] per line to the driver's standard input, and the driver writes one [Event] per line
 // to its standard output, both as JSON. conformance/README.md is the specification.
