@@ -143,8 +143,10 @@ func (b *viewBuilder) build(suspects []uint64) {
 			case !ok:
 			case j >= w.Reserved:
 				b.addBlockers(s, newest)
-			case !s.settled() || s.mayLoseReservation(c.Weight) || !b.addRivals(c.Name, w.Ticket):
+			case !s.settled() || !b.addRivals(c.Name, w.Ticket):
 				b.view.Waiters[i].Exposed = true
+			case s.mayLoseReservation(c.Weight):
+				b.view.Waiters[i].OverLimit = true
 			}
 		}
 	}

@@ -314,6 +314,17 @@ func TestDeadlockCountsPositiveLimitsOnly(t *testing.T) {
 	w.want(w.deadlocks(), []int{inner})
 }
 
+// A multi-lock moves back to a name that is over its limit only when it can leave its queue. Until then, it blocks others.
+func TestDeadlockIncludesMultiLockThatIsOverALimit(t *testing.T) {
+	t.Parallel()
+	w := newNestedWorld(t)
+	outer := w.request("b", sema.Terms{Permits: 3, Also: sema.NewParts(sema.Part{Name: "a", Shared: true})})
+	multi := w.request("b", sema.Terms{Permits: 3, Also: sema.NewParts(sema.Part{Name: "a"})})
+	w.do(setLimit("b", 1))
+	inner := w.request("a", sema.Terms{Shared: true}, outer)
+	w.want(w.deadlocks(), []int{multi, inner})
+}
+
 func TestDeadlockIgnoresLocksThatEnd(t *testing.T) {
 	t.Parallel()
 	w := newNestedWorld(t)

@@ -28,6 +28,8 @@ type Waiter struct {
 	Under    []int   // the enclosing locks, as distinct indexes into View.Holds
 	// Exposed is true if a request that is not in the view may roll back the reservations.
 	Exposed bool
+	// OverLimit is true if the waiter may lose its reservations to an operator's limit once it can leave its queue.
+	OverLimit bool
 	// Leaving is true if the client is disconnected, so that the leader will remove the waiter.
 	Leaving bool
 }
