@@ -80,10 +80,11 @@ func (c RestoreConfig) Validate() error {
 type Restored struct {
 	Backup     backup.Summary
 	Founding   Founding
-	Generation uint64 // the tokens start here or at the clock, whichever is higher; can be 0
-	LastToken  uint64 // all tokens of the new cluster are higher
-	Holds      int    // locks that the new cluster starts with
-	Dropped    int    // locks in the backup that were omitted
+	Generation uint64       // the tokens start here or at the clock, whichever is higher; can be 0
+	LastToken  uint64       // all tokens of the new cluster are higher
+	Holds      int          // locks that the new cluster starts with
+	Dropped    int          // locks in the backup that were omitted
+	Limits     []sema.Limit // all of the backup, even if locks were omitted
 }
 
 // Restore creates the data directory of one node of a new cluster from a backup. Call it for every
@@ -106,5 +107,5 @@ func Restore(ctx context.Context, cfg RestoreConfig, from io.Reader) (Restored, 
 	}
 	made := Founding{NodeID: cfg.ID, ClusterName: r.Record.ClusterName, ClusterID: r.Record.ClusterID, Peers: cfg.Peers, Generation: r.Generation}
 	return Restored{Backup: r.Backup, Founding: made, Generation: r.Generation, LastToken: r.LastToken, Holds: r.Holds,
-		Dropped: r.Dropped}, nil
+		Dropped: r.Dropped, Limits: r.Limits}, nil
 }

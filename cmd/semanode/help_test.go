@@ -74,7 +74,7 @@ func TestHelpAndCompletion(t *testing.T) {
 	if alone := semanode(t).mustSucceed(t); alone != help {
 		t.Errorf("without arguments, got %q, want the help", alone)
 	}
-	for _, cmd := range []string{"acquire", "touch", "release", "revoke", "get", "list", "status", "bench", "serve", "dev", "demo", "version", "config check", "config example",
+	for _, cmd := range []string{"acquire", "touch", "release", "revoke", "limit", "get", "list", "status", "bench", "serve", "dev", "demo", "version", "config check", "config example",
 		"redis-gateway", "snapshot", "snapshot save", "snapshot inspect", "snapshot restore", "members", "remove", "transfer-leadership", "cert"} {
 		help := semanode(t, append(strings.Fields(cmd), "--help")...).mustSucceed(t)
 		expectContains(t, help, "Examples:\n  semanode "+cmd, "Flags:")

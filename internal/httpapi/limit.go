@@ -28,6 +28,17 @@ func LimitToJSON(l *sema.Limit) *LimitJSON {
 	return &LimitJSON{Permits: l.Permits, Owner: l.Owner, Since: l.Since.UTC()}
 }
 
+// LimitsToJSON converts limits, with their names. The result is never nil.
+func LimitsToJSON(limits []sema.Limit) []LimitJSON {
+	all := []LimitJSON{}
+	for _, l := range limits {
+		shown := LimitToJSON(&l)
+		shown.Name = l.Name
+		all = append(all, *shown)
+	}
+	return all
+}
+
 type limitRequest struct {
 	Name    string  `json:"name"`
 	Owner   string  `json:"owner"`
@@ -46,6 +57,12 @@ type limitChangeJSON struct {
 	PermitLimit int        `json:"permitLimit,omitempty"`
 }
 
+// LimitChangeToJSON converts a change to the value that the HTTP API encodes as JSON.
+func LimitChangeToJSON(name string, change sema.LimitChange) any {
+	return limitChangeJSON{Name: name, Previous: LimitToJSON(change.Previous), Repeated: change.Repeated,
+		Holding: change.Holding, Waiting: change.Waiting, PermitLimit: change.PermitLimit}
+}
+
 // limit sets or clears a limit.
 func (a *api) limit(r *http.Request, req *limitRequest) (response, error) {
 	op := a.newOperation(a.Backend(r))
@@ -55,9 +72,7 @@ func (a *api) limit(r *http.Request, req *limitRequest) (response, error) {
 		return response{}, err
 	}
 	change, err := invoke(r.Context(), &op, op.backend.SetLimit, in)
-	body := limitChangeJSON{Name: req.Name, Previous: LimitToJSON(change.Previous), Repeated: change.Repeated,
-		Holding: change.Holding, Waiting: change.Waiting, PermitLimit: change.PermitLimit}
-	return response{status: http.StatusOK, body: body}, op.result(err)
+	return response{status: http.StatusOK, body: LimitChangeToJSON(req.Name, change)}, op.result(err)
 }
 
 // toWire converts and validates the request. Without an idempotency key, it chooses one for this node's own retries.
@@ -92,11 +107,5 @@ func (a *api) limits(r *http.Request, req *limitsRequest) (response, error) {
 	}
 	op := a.newOperation(a.Backend(r))
 	limits, err := invoke(r.Context(), &op, op.backend.Limits, in)
-	body := limitsJSON{Limits: []LimitJSON{}}
-	for _, l := range limits {
-		shown := LimitToJSON(&l)
-		shown.Name = l.Name
-		body.Limits = append(body.Limits, *shown)
-	}
-	return response{status: http.StatusOK, body: body}, err
+	return response{status: http.StatusOK, body: limitsJSON{LimitsToJSON(limits)}}, err
 }

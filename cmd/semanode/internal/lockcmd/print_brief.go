@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/semanode/sema"
@@ -28,7 +29,7 @@ func printBriefList(p output.Printer, locks []description, now time.Time) error 
 		if isActive(holder) {
 			held = output.Age(now.Sub(holder.CreatedAt))
 		}
-		t.Row(s.info.Name, owner, token, held, s.briefQueue(now), s.briefState(holder))
+		t.Row(s.info.Name, owner, token, held, s.briefQueue(now), s.withLimit(s.briefState(holder)))
 	}
 	return t.FlushFitted(output.Fit{Shorten: "OWNER", Optional: []string{"TOKEN"}})
 }
@@ -57,11 +58,22 @@ func (s description) briefQueue(now time.Time) string {
 	return fmt.Sprintf("%d, %s", s.info.Waiting, output.Age(now.Sub(s.line[0].Since)))
 }
 
+// withLimit adds the lock's limit, if it has one, to a state.
+func (s description) withLimit(state string) string {
+	limit := s.info.Limit()
+	if limit == nil {
+		return state
+	}
+	return strings.TrimPrefix(state+", "+output.LimitState(limit.Permits), ", ")
+}
+
 // briefState returns the most urgent fact about the lock and the holder that represents it, or "".
 func (s description) briefState(holder sema.Info) string {
 	switch {
 	case s.deadlocked:
 		return "deadlock?"
+	case holder.Token == 0 && isPause(s.info.Limit()):
+		return ""
 	case holder.Token == 0:
 		return "reserved"
 	case holder.Expired:

@@ -116,7 +116,7 @@ func forceRelease(r *connect.Flags, cmd *cobra.Command, name string, token uint6
 	return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
 		if token == 0 {
 			var err error
-			if token, err = onlyHolder(ctx, c, r.Printer(), name, "release"); err != nil {
+			if token, err = onlyHolder(ctx, c, r.Printer(), cmd.ErrOrStderr(), name, "release"); err != nil {
 				return err
 			}
 		}

@@ -110,7 +110,7 @@ func (r *revokeCmd) run(cmd *cobra.Command) error {
 	defer c.Close()
 	var info sema.Info
 	err = r.conn.Request(cmd, func(ctx context.Context) (err error) {
-		info, err = r.revoke(ctx, c.Client)
+		info, err = r.revoke(ctx, c.Client, cmd.ErrOrStderr())
 		return err
 	})
 	if err != nil {
@@ -143,10 +143,10 @@ func (r *revokeCmd) run(cmd *cobra.Command) error {
 }
 
 // revoke revokes the holder with the given token or, without one, the only holder.
-func (r *revokeCmd) revoke(ctx context.Context, c *client.Client) (info sema.Info, err error) {
+func (r *revokeCmd) revoke(ctx context.Context, c *client.Client, stderr io.Writer) (info sema.Info, err error) {
 	p := r.conn.Printer()
 	if r.token == 0 {
-		if r.token, err = onlyHolder(ctx, c, p, r.name, "revoke"); err != nil {
+		if r.token, err = onlyHolder(ctx, c, p, stderr, r.name, "revoke"); err != nil {
 			return info, err
 		}
 	}

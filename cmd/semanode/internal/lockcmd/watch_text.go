@@ -73,6 +73,9 @@ func hasToken(holders []sema.Info, token uint64) bool {
 // or were force-released. If isChange is false, after is the initial state, and holders are described
 // rather than announced.
 func diffEvents(p output.Printer, before, after sema.Semaphore, ended []sema.EndedHold, isChange bool) (events []string) {
+	before.Reservations, before.Reserved = withoutPause(before.Limit, before.Reservations, before.Reserved)
+	after.Reservations, after.Reserved = withoutPause(after.Limit, after.Reservations, after.Reserved)
+	events = limitEvents(p, before, after)
 	for _, e := range ended {
 		event := "expired: was held by " + output.Quote(e.Owner)
 		if e.Forced {
@@ -95,6 +98,23 @@ func diffEvents(p output.Printer, before, after sema.Semaphore, ended []sema.End
 		return events
 	}
 	return append(events, queueEvents(before, after)...)
+}
+
+// limitEvents describes a change of the limit. A watch does not report the positive limit of a free name, so such a
+// limit may still exist when it disappears with the name.
+func limitEvents(p output.Printer, before, after sema.Semaphore) []string {
+	inUse := after.Holding+after.Waiting+after.Reserved > 0
+	switch {
+	case after.Limit != nil && before.Limit != nil && *after.Limit == *before.Limit:
+		return nil
+	case after.Limit != nil:
+		return []string{output.Limit(p, *after.Limit)}
+	case isPause(before.Limit):
+		return []string{"no longer paused"}
+	case before.Limit != nil && inUse:
+		return []string{"no longer limited"}
+	}
+	return nil
 }
 
 // holderEvents describes the releases, revocations and acquires.

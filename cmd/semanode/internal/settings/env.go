@@ -55,6 +55,8 @@ var flagsOnly = []struct{ command, flag, why string }{
 	{"history", "top", "belongs to one query"},
 	{"history", "by", "belongs to one query"},
 	{"history", "owner", "belongs to one query; the variable labels the locks that you acquire"},
+	{"limit", "clear", "removes a limit, so it must be explicit"},
+	{"limit", "list", "changes the purpose of one invocation"},
 	{"release", "prefix", "selects the locks to release, so it must be explicit"},
 	{"release", "yes", "confirms one operation"},
 	{"release", "dry-run", "belongs to one call; left over from an earlier one, nothing would be released"},
