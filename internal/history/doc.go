@@ -25,7 +25,7 @@
 //	linearizable              one order of all calls on a semaphore explains all responses
 //	by the log                no lock, finished or not, lasts too long or expires early; no
 //	                          waiter disappears; no successful release returns "not held"; no
-//	                          request is admitted beyond a quota
+//	                          request is admitted beyond a quota or an operator's limit
 //	slots unique              holders have one slot per permit, below their limit, none shared
 //	cutoffs                   renewals end at a revocation or the maximum hold time, and no sooner;
 //	                          the holder is signaled in time
@@ -51,6 +51,11 @@
 //	release is truthful       a release gets 200 only if it released the lock
 //	responds without a leader a wait with an attempt does not hang at a node without a leader
 //	expected status           no valid request gets a status such as 400 or 500
+//
+// If the history has calls that set or clear a limit, one more check applies; see [OperatorLimits]:
+//
+//	operator limits           each change takes effect once, and reads and refusals report the
+//	                          current limit
 //
 // If the order of two events is unknown, the checks assume the order that favors the service. A
 // Recorder numbers all events, so their order is known. Without numbers, events with the same time,
@@ -119,7 +124,8 @@
 // A call on a multi-lock counts as one call on each of its names, with the same token and times. A
 // rejection counts only for the name that it reports, and reservations are not holders. A revocation
 // does not change when a lock may end. Clients cannot observe reservations exactly, so [ByTheLog]
-// checks them in the replayed state after each entry.
+// checks them in the replayed state after each entry. It checks operators' limits in the same way. The
+// model ignores those, because they can only prevent a grant.
 //
 // # Algorithm
 //

@@ -46,6 +46,8 @@ func (o *Op) request() string {
 		if whole := o.original(); whole.multi() {
 			text += fmt.Sprintf(" (a multi-lock of %q and %v)", whole.Name, whole.Terms.Also)
 		}
+	case o.Kind == SetLimit:
+		text += fmt.Sprintf(" to %d as %s", o.Permits, o.Owner)
 	case o.Kind == Revoke:
 		text += fmt.Sprintf(", token %d, grace %v", o.Token, o.Grace)
 	case o.Token != 0:

@@ -20,7 +20,7 @@ const (
 	NumberedAttempt             // "client" is a random text, and "attempt" a number
 )
 
-// Request is one HTTP request and its response. The requests of an acquire all belong to one [Op]:
+// Request is one HTTP request and its response. The requests of an acquire or a change of a limit all belong to one [Op]:
 // the first try, retries, copies made by a proxy, and the release that cancels a numbered attempt.
 // Every other request has an Op of its own.
 type Request struct {
@@ -252,7 +252,8 @@ func unexpectedStatus(c *httpCall, r *Request) string {
 	raised := c.log.levelAt[c.op.level()]
 	nothingToEnd := r.Status == http.StatusNotFound && r.Code == "NOT_FOUND" && (r.Kind == Revoke || r.Kind == Force)
 	beforeLevelRaised := r.Status == http.StatusNotImplemented && raised != 0 && r.Start <= raised+levelDelay
-	if nothingToEnd || beforeLevelRaised {
+	firstLimit := r.Status == http.StatusNotImplemented && r.Kind == SetLimit && raised == 0 // a member may never have responded
+	if nothingToEnd || beforeLevelRaised || firstLimit {
 		return ""
 	}
 	switch r.Status {

@@ -23,6 +23,7 @@ type logCheck struct {
 	waiters     map[requester]*waiter    // the latest of each requester, under each of its names
 	arrivals    int
 	inspected   []string // the names that checkState reads, ascending
+	operator    limitLog
 	coverage    Coverage
 	queued      map[requester]fsm.Time // when the requester last joined the queue, in cluster time
 	changed     map[string]fsm.Time    // by name: when a non-exclusive semaphore last lost a holder or a waiter
@@ -76,7 +77,7 @@ const minPause = time.Second
 func newLogCheck(overstay time.Duration) logCheck {
 	return logCheck{maxOverstay: overstay, holds: map[uint64]*loggedHold{}, active: map[string][]*loggedHold{},
 		parts: map[requester][]part{}, waiters: map[requester]*waiter{},
-		queued: map[requester]fsm.Time{}, changed: map[string]fsm.Time{}}
+		queued: map[requester]fsm.Time{}, changed: map[string]fsm.Time{}, operator: newLimitLog()}
 }
 
 // advance is called with the cluster time of each entry.
@@ -124,6 +125,7 @@ func (a *logCheck) partsOf(by requester) []part {
 func (a *logCheck) checkCommand(e Entry, c fsm.Command, r fsm.Result) {
 	report := a.reporter(e)
 	a.storedAt = e.At
+	a.trackLimit(e, c, r, report)
 	a.checkEffects(c, effects(r), report)
 	switch h := a.holds[r.Info.Token]; {
 	case c.Kind == fsm.Swap:
@@ -241,8 +243,16 @@ func grantedBy(f fsm.Effect) uint64 {
 	return f.Granted.Info.Token
 }
 
-// grant checks that a new lock fits within the permit limit of each name and shares no slot.
+// grant checks a new lock against the operators' limits, and adds it.
 func (a *logCheck) grant(info sema.Info, deadline fsm.Time, report reporter) {
+	for _, p := range a.partsOf(requester{info.Name, info.Owner}) {
+		a.checkWithinLimit(info.Token, p, report)
+	}
+	a.addHold(info, deadline, report)
+}
+
+// addHold checks that a new lock fits within the permit limit of each name and shares no slot.
+func (a *logCheck) addHold(info sema.Info, deadline fsm.Time, report reporter) {
 	parts := a.partsOf(requester{info.Name, info.Owner})
 	terms := parts[0].terms
 	h := &loggedHold{token: info.Token, name: parts[0].name, parts: parts, slots: map[string][]int{}, ttl: info.Timeout,

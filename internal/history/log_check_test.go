@@ -29,23 +29,28 @@ func TestCommandMayEndTheLockThatItGranted(t *testing.T) {
 
 // The commands are random, so no leader reclaims locks in time. All other checks of the log must pass.
 func TestRandomJournalsRaiseNoFalseAlarm(t *testing.T) {
-	for seed := range uint64(1000) {
+	for seed := range uint64(2000) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			chance := rand.New(rand.NewPCG(seed, 0))
-			j := newJournal(randomCommands(chance, 60)...)
+			j := newJournal(randomCommands(chance, 60, seed >= 1000)...)
 			expect(t, history.ByTheLog(newHistory(), j, history.Limits{Overstay: time.Hour}))
 		})
 	}
 }
 
-// randomCommands returns acquires of two names, and commands that end recent requests or locks.
-func randomCommands(chance *rand.Rand, count int) (commands []fsm.Command) {
+// randomCommands returns acquires of two names, and commands that end recent requests or locks. If limits is set, other
+// commands change the limits of these names.
+func randomCommands(chance *rand.Rand, count int, limits bool) (commands []fsm.Command) {
+	kinds := 8
+	if limits {
+		kinds += 2
+	}
 	requests := 1
 	commands = append(commands, logAcquire(requests))
 	for len(commands) < count {
 		request := max(1, requests-chance.IntN(4))
 		token := 1 + chance.Uint64N(uint64(requests))
-		switch chance.IntN(8) {
+		switch chance.IntN(kinds) {
 		case 0, 1:
 			requests++
 			c := logWait(requests)
@@ -57,11 +62,26 @@ func randomCommands(chance *rand.Rand, count int) (commands []fsm.Command) {
 			commands = append(commands, logTakeBack(request, token))
 		case 4:
 			commands = append(commands, fsm.Command{Kind: fsm.ForceRelease, Name: "a", Token: token})
-		default:
+		case 5, 6, 7:
 			commands = append(commands, logRelease(token))
+		default:
+			commands = append(commands, randomLimit(chance, commands))
 		}
 	}
 	return commands
+}
+
+// randomLimit returns a command that sets or clears a limit, or a duplicate of an earlier one.
+func randomLimit(chance *rand.Rand, earlier []fsm.Command) fsm.Command {
+	if c := earlier[chance.IntN(len(earlier))]; c.Kind == fsm.SetLimit {
+		return c
+	}
+	c := logLimit(100+len(earlier), chance.IntN(4))
+	if chance.IntN(3) == 0 {
+		c = logClear(100 + len(earlier))
+	}
+	c.Name = []string{"a", "b"}[chance.IntN(2)]
+	return c
 }
 
 func randomTerms(chance *rand.Rand) *sema.Terms {
@@ -73,6 +93,12 @@ func randomTerms(chance *rand.Rand) *sema.Terms {
 		terms.Permits = 2
 	case 2:
 		terms.Also = sema.NewParts(sema.Part{Name: "b"})
+	}
+	if chance.IntN(2) == 0 && !terms.Exclusive() {
+		terms.Weight = 2
+	}
+	if chance.IntN(4) == 0 {
+		terms.Also = sema.NewParts(sema.Part{Name: "b", Shared: true})
 	}
 	return terms
 }

@@ -14,22 +14,24 @@ type Kind uint8
 
 // The kinds of calls.
 const (
-	Acquire Kind = iota + 1 // an acquire that does not wait
-	Wait                    // an acquire that waits in the queue
-	Touch                   // renews the lock Op.Token
-	Release                 // releases the lock Op.Token or, if that is zero, any lock that the client has requested on the name
-	Get                     // reads the holder through the log
-	Stale                   // reads the holder from a node's local state, which may be out of date
-	Force                   // force-releases the lock Op.Token
-	Revoke                  // revokes the lock Op.Token
+	Acquire    Kind = iota + 1 // an acquire that does not wait
+	Wait                       // an acquire that waits in the queue
+	Touch                      // renews the lock Op.Token
+	Release                    // releases the lock Op.Token or, if that is zero, any lock that the client has requested on the name
+	Get                        // reads the holder through the log
+	Stale                      // reads the holder from a node's local state, which may be out of date
+	Force                      // force-releases the lock Op.Token
+	Revoke                     // revokes the lock Op.Token
+	SetLimit                   // limits the name to Op.Permits
+	ClearLimit                 // removes the name's limit
 )
 
 var kindTexts = [...]string{Acquire: "acquire", Wait: "wait", Touch: "touch", Release: "release",
-	Get: "get", Stale: "stale get", Force: "forced release", Revoke: "revoke"}
+	Get: "get", Stale: "stale get", Force: "forced release", Revoke: "revoke", SetLimit: "limit", ClearLimit: "clear limit"}
 
 // String returns the name of the kind.
 func (k Kind) String() string {
-	if k < Acquire || k > Revoke {
+	if k < Acquire || k > ClearLimit {
 		return fmt.Sprintf("Kind(%d)", uint8(k))
 	}
 	return kindTexts[k]
@@ -97,13 +99,14 @@ type Op struct {
 	Client string
 	Kind   Kind
 	Name   string
-	// Owner is the owner of an Acquire or a Wait. It must be unique to the call, so that its lock can
-	// be recognized in other responses even if its own response was lost.
+	// Owner is the owner of an Acquire, a Wait or a SetLimit. It must be unique to the call, so that its lock or
+	// limit can be recognized in other responses even if its own response was lost.
 	Owner   string
 	Timeout time.Duration // Acquire, Wait
 	Terms   sema.Terms    // Acquire, Wait; in a Release without a token, those of the multi-lock
 	Token   uint64        // in the request: Touch, Release, Force, Revoke
 	Grace   time.Duration // Revoke
+	Permits int           // SetLimit
 	// Patience is the time until the call's deadline, or zero if unknown. While the cluster is healthy,
 	// a call must not fail sooner.
 	Patience time.Duration

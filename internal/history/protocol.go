@@ -20,6 +20,8 @@ func (o *Op) level() int {
 	switch {
 	case o.Protocol == OverRedis:
 		c.Kind = fsm.Swap
+	case o.Kind == SetLimit:
+		c.Kind = fsm.SetLimit
 	case o.Kind == Revoke:
 		c.Kind = fsm.Revoke
 	}

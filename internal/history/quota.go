@@ -14,7 +14,7 @@ type quotaCheck struct {
 	tickets  map[uint64]requester       // by number
 
 	charged   []*fsm.Account // of the requests that the current entry admitted
-	uncharged bool           // the entry also admitted a request without an identity, which no quota limits
+	uncharged bool           // the entry also changed a limit or admitted a request without an identity, which no quota limits
 	limited   bool           // an earlier command had an account
 	previous  usage          // after the previous entry
 	deferred  bool           // that entry deferred grants
@@ -24,7 +24,7 @@ type quotaCheck struct {
 type usage struct {
 	holds, tickets map[string]int // by identity; holds includes tickets
 	// allHolds includes the waiters that need no lock to end for each of their names, and allNames includes
-	// the names that waiters have requested. Both become locks without passing another quota check.
+	// the paused names and those that waiters have requested. Waiters become locks without passing another quota check.
 	allHolds, allNames int
 }
 
@@ -43,6 +43,8 @@ func (q *quotaCheck) addCommand(c fsm.Command, r fsm.Result) {
 			q.tickets[r.Ticket] = by
 			admitted = true
 		}
+	case fsm.SetLimit:
+		q.uncharged = true
 	case fsm.Swap:
 		for _, step := range c.Swap.Steps {
 			if step.Action == fsm.SwapGrant {
@@ -120,6 +122,11 @@ func (l *replayedLog) usage(m *fsm.Machine) usage {
 			u.tickets[a.Identity] += len(parts)
 		}
 	})
+	for name := range l.operator.changes {
+		if l.operator.of(name).paused() {
+			names[name] = true
+		}
+	}
 	u.allNames = len(names)
 	return u
 }

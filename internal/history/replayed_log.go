@@ -125,8 +125,11 @@ func replay(j Journal, l Limits) (*replayedLog, error) {
 			replayed.quotas.addCommand(e.Batch.Commands[i], r)
 		}
 		replayed.checkQuotas(e, machine)
-		if reservations = replayed.checkState(e, machine); reservations > 0 && e.Loaded {
+		reservations = replayed.checkState(e, machine)
+		if reservations > 0 && e.Loaded {
 			replayed.coverage.Snapshots++
+		}
+		if worthRestoring := reservations > 0 || replayed.coverage.LimitChanges > 0; worthRestoring && e.Loaded {
 			if machine, err = restored(machine); err != nil {
 				return nil, fmt.Errorf("the snapshot after journal entry %d: %w", e.Index, err)
 			}

@@ -37,7 +37,7 @@ type Violation struct {
 // Note explains why a check was skipped or undecided.
 type Note struct{ Verdict, Text string }
 
-// Coverage counts the events in a journal that show whether a run tested multi-locks and cutoffs.
+// Coverage counts the events in a journal that show whether a run tested multi-locks, cutoffs and limits.
 type Coverage struct {
 	MultiLocks       int // multi-locks that were granted
 	Revocations      int // revocations that took effect
@@ -45,6 +45,10 @@ type Coverage struct {
 	// Failovers and Snapshots count the leader changes and the loaded snapshots at which a waiting
 	// multi-lock had a reservation.
 	Failovers, Snapshots int
+
+	LimitChanges        int // commands that set or cleared a limit
+	LimitDuplicates     int // duplicates of those commands
+	GrantsByLimitChange int // grants that raising or clearing a limit allowed
 }
 
 // Add adds the counts of other to c.
@@ -54,12 +58,16 @@ func (c *Coverage) Add(other Coverage) {
 	c.RejectedRenewals += other.RejectedRenewals
 	c.Failovers += other.Failovers
 	c.Snapshots += other.Snapshots
+	c.LimitChanges += other.LimitChanges
+	c.LimitDuplicates += other.LimitDuplicates
+	c.GrantsByLimitChange += other.GrantsByLimitChange
 }
 
 // String returns the counts as text.
 func (c Coverage) String() string {
-	return fmt.Sprintf("%d multi-locks, %d revocations, %d renewals rejected; %d failovers and %d loaded snapshots during a reservation",
-		c.MultiLocks, c.Revocations, c.RejectedRenewals, c.Failovers, c.Snapshots)
+	return fmt.Sprintf("%d multi-locks, %d revocations, %d renewals rejected; %d failovers and %d loaded snapshots during a reservation; "+
+		"%d changes of limits, with %d duplicates and %d grants",
+		c.MultiLocks, c.Revocations, c.RejectedRenewals, c.Failovers, c.Snapshots, c.LimitChanges, c.LimitDuplicates, c.GrantsByLimitChange)
 }
 
 // Report is the result of a check.
@@ -139,6 +147,9 @@ func Check(h History, j Journal, l Limits) Report {
 	if len(h.Requests) > 0 {
 		checks = slices.Concat(checks, httpVerdicts)
 	}
+	if slices.ContainsFunc(h.Ops, func(op Op) bool { return op.changesLimit() }) {
+		checks = slices.Concat(checks, []verdict{limitVerdict})
+	}
 	return judge(h, j, l, checks...)
 }
 
@@ -182,11 +193,12 @@ func Linearizable(h History, j Journal, l Limits) Report { return judge(h, j, l,
 //
 //   - no lock lasts longer than requested or is reclaimed before its deadline;
 //   - no expired lock remains for long while a client waits for it;
-//   - no grant exceeds a permit limit;
+//   - no grant exceeds a permit limit, or an operator's limit unless it runs alone on a name that is not paused;
+//   - the state has the limits that the log has set, and no duplicate changes one;
 //   - a released lock lasts for its minimum hold time, and no longer;
 //   - a renewal gives a whole TTL, and succeeds until the lock's cutoff and never after it;
 //   - a multi-lock holds all of its names or none, with one deadline, which a revocation does not change;
-//   - queues are in the order of arrival, and their heads wait only for holders and older requests;
+//   - queues are in the order of arrival, and their heads wait only for holders, older requests and limits;
 //   - a waiting multi-lock is in one queue, and has reserved the names before it within their limits;
 //   - no waiter disappears from a queue;
 //   - no request is admitted beyond a quota, counting each name of a multi-lock;

@@ -13,7 +13,7 @@ import (
 
 // The checks in this file read the replayed state after each entry, because results do not show
 // reservations, or the deadlines of a multi-lock's other names. They compare the state with the requests
-// and with the locks that logCheck has tracked. They cover the names that a multi-lock or cutoff has used.
+// and with the locks that logCheck has tracked. They cover the names that a multi-lock, cutoff or limit has used.
 
 // waiter is a request with a ticket.
 type waiter struct {
@@ -47,9 +47,10 @@ func (a *logCheck) checkState(e Entry, m *fsm.Machine) (reservations int) {
 		}
 		return w, seen[w]
 	}
+	a.checkStoredLimits(m, report)
 	complete := true
 	for _, name := range a.inspected {
-		s := m.Semaphores([]string{name})[0]
+		s := a.withoutPause(m.Semaphores([]string{name})[0], report)
 		reservations += s.Reserved
 		a.checkHolders(s, m, report)
 		if len(s.Line) < s.Waiting || len(s.Reservations) < s.Reserved {
@@ -105,8 +106,8 @@ func (a *logCheck) checkHolders(s sema.Semaphore, m *fsm.Machine, report reporte
 	}
 }
 
-// checkQueue checks the permit limit, the order of the queue, and that its head waits only for holders and
-// older requests. The oldest request therefore waits only for holders, which rules out deadlock and
+// checkQueue checks the permit limit, the order of the queue, and that its head waits only for holders, older
+// requests and the current limit. The oldest request therefore waits for no other, which rules out deadlock and
 // starvation. deferred is set if the state machine left work for the next entry.
 func (a *logCheck) checkQueue(name string, queue, reserved []*waiter, deferred bool, report reporter) {
 	var held, valid, all, older []sema.Terms
@@ -132,11 +133,14 @@ func (a *logCheck) checkQueue(name string, queue, reserved []*waiter, deferred b
 		report("the queue of %q is not in the order in which its requests arrived", name)
 	}
 	head := queue[0]
-	older = append(older, head.terms(name))
+	fitsWith := func(holders []sema.Terms) bool {
+		others := slices.Concat(holders, older)
+		return fit(append(others, head.terms(name))...) && a.operator.of(name).admits(head.terms(name), others)
+	}
 	switch {
-	case !deferred && fit(slices.Concat(held, older)...):
-		report("%s is waiting for %q, although no holder or older request blocks it", head.owner, name)
-	case !fit(slices.Concat(valid, older)...):
+	case !deferred && fitsWith(held):
+		report("%s is waiting for %q, although no holder or older request blocks it, and it has %v", head.owner, name, a.operator.of(name))
+	case !fitsWith(valid):
 		head.stuck = ""
 	case head.stuck != name:
 		head.stuck = name

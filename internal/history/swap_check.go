@@ -32,8 +32,11 @@ func (a *logCheck) checkSwap(c fsm.Command, r fsm.Result, report reporter) {
 		if ttl == fsm.NoTTL {
 			ttl = math.MaxInt64
 		}
+		if step.Creates() { // a key that is already held can be replaced under any limit
+			a.checkWithinLimit(k.Token, part{name: step.Name}, report)
+		}
 		if step.Action == fsm.SwapGrant {
-			a.grant(sema.Info{Name: step.Name, Owner: step.Owner, Token: k.Token, Timeout: ttl}, k.Deadline, report)
+			a.addHold(sema.Info{Name: step.Name, Owner: step.Owner, Token: k.Token, Timeout: ttl}, k.Deadline, report)
 			a.holds[k.Token].swapped = true
 		}
 		h := a.holds[k.Token]

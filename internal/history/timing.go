@@ -55,7 +55,7 @@ var timingVerdicts = []verdict{{"expires in time", expiresInTime}, {"responds in
 // Timely checks the guarantees that apply while the cluster is healthy, as described by l.Timing:
 //
 //   - An exclusive lock that is not renewed blocks no acquire after leaders have worked for its TTL or
-//     minimum hold time. This check requires a journal.
+//     minimum hold time, unless its name is paused. This check requires a journal.
 //   - A call that does not wait in a queue completes within the limit, and without an unexpected error.
 //   - A client does not lose a lock because its renewals are late.
 //   - A waiter that was granted a lock is notified within the limit of a call. This check requires a journal.
@@ -151,6 +151,10 @@ func expiresInTime(e *evidence) (f finding) {
 		if h == nil || !h.terms(op.Name).Exclusive() || reported[token] {
 			continue
 		}
+		// A pause blocks the acquire anyway, so the lock need not be reclaimed until it has ended.
+		if resumed := e.log.operator.lastPauseEnd(op.Name, op.End); resumed > 0 && counted.between(resumed, at) <= timing.Slack {
+			continue
+		}
 		last := h.lastLease(op.End)
 		if led := counted.between(last.from, at); led > last.length+timing.Slack {
 			reported[token] = true
@@ -200,7 +204,7 @@ func respondsInTime(e *evidence) (f finding) {
 	reachable := byMachine(timing.Reachable)
 	for i := range e.history.Ops {
 		op := &e.history.Ops[i]
-		if op.Kind == Wait || op.Outcome == Pending {
+		if op.Kind == Wait || op.Outcome == Pending || e.needsEveryMember(op) {
 			continue
 		}
 		for _, p := range reachable.during(op.Client, op.Start, op.End) {
@@ -227,6 +231,21 @@ func respondsInTime(e *evidence) (f finding) {
 		}
 	}
 	return f.summarized()
+}
+
+// needsEveryMember reports whether the op may have had to raise the feature level for the first limit. A working leader
+// is not enough for that.
+func (e *evidence) needsEveryMember(op *Op) bool {
+	return op.Kind == SetLimit && !e.limitsEnabledBy(op.Start)
+}
+
+// limitsEnabledBy reports whether the log had the feature level of limits before the given time.
+func (e *evidence) limitsEnabledBy(at time.Duration) bool {
+	if e.log == nil {
+		return false
+	}
+	raised := e.log.levelAt[fsm.LevelLimits]
+	return raised != 0 && raised < at
 }
 
 // overQuota reports whether an acquire was rejected by a quota, in a cluster that has quotas.
