@@ -27,7 +27,7 @@ var (
 	chaosSeed      = flag.Uint64("seed", 0, "seed from which TestChaos derives all seeds; random if 0")
 	chaosFaults    = flag.String("faults", "", "faults that TestChaos injects, such as kill,isolate; all if empty")
 	chaosWorkloads = flag.String("workloads", "", "workloads that TestChaos runs, such as idle,far; all if empty")
-	chaosProfile   = flag.String("profile", "", `runs of TestChaos: "normal", "dense" (closely spaced faults), "mixed" (random features), "operator" (also clones and reverts), "clock-tokens", "shared-storage", "quick", or one by name, such as "five nodes"; if empty, "normal" with SEMA_LONG, -whole, -duration, -workloads or -schedule, and otherwise "quick"`)
+	chaosProfile   = flag.String("profile", "", `runs of TestChaos: "normal", "dense" (closely spaced faults), "mixed" (random features), "operator" (also clones and reverts), "clock-tokens", "shared-storage", "limits", "quick", or one by name, such as "five nodes"; if empty, "normal" with SEMA_LONG, -whole, -duration, -workloads or -schedule, and otherwise "quick"`)
 )
 
 // chaosRun is a named configuration for Chaos. Heartbeats dominate the cost of virtual time, so most
@@ -93,6 +93,9 @@ func chaosProfileName() string {
 // sharedStorageRun is the duration of each run of the profile "shared-storage".
 const sharedStorageRun = 5 * time.Minute
 
+// limitsRun is the duration of the shortest runs of the profile "limits".
+const limitsRun = 10 * time.Minute
+
 // chaosRuns returns the runs of a profile. TestChaos cycles through them.
 func chaosRuns(t *testing.T, profile string) []chaosRun {
 	t.Helper()
@@ -149,7 +152,22 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 		}
 		return chaosRun{name, chaos{Duration: sharedStorageRun, Gap: 20 * time.Second, Options: o, Workload: w, MinOps: 10, Faults: faults}}
 	}
+	limited := func(w workload) workload {
+		w.Limits = true
+		return w
+	}
 	profiles := map[string][]chaosRun{
+		"limits": {
+			{"limits, fast", chaos{Duration: limitsRun, Gap: 8 * time.Second, Workload: limited(overHTTP(workload{Think: time.Second}))}},
+			{"limits, multi-lock", chaos{Duration: limitsRun, Gap: 8 * time.Second, Options: options{ElectionTimeout: 2 * time.Second},
+				Workload: limited(multi(workload{Think: time.Second}))}},
+			{"limits, far", chaos{Duration: 2 * limitsRun, Gap: 15 * time.Second, Workload: limited(workload{HTTPWorkers: 1}),
+				Options: options{Nodes: 5, MinLatency: 50 * time.Millisecond, MaxLatency: 150 * time.Millisecond,
+					ElectionTimeout: 3 * time.Second}}},
+			operator("limits, reverts", time.Hour, 90*time.Second, options{ElectionTimeout: 10 * time.Second}, limited(slow)),
+			{"limits, long", chaos{Duration: 8 * time.Hour, Gap: time.Minute, Options: options{ElectionTimeout: 15 * time.Second},
+				Workload: limited(multi(slow))}},
+		},
 		"shared-storage": {
 			sharedStorage("shared storage", options{}, overHTTP(workload{Think: time.Second})),
 			sharedStorage("shared storage, five nodes", options{Nodes: 5, ElectionTimeout: 2 * time.Second}, multi(workload{Think: time.Second})),
@@ -353,12 +371,17 @@ func TestChaos(t *testing.T) {
 			// These runs are additional and come last, so that a seed gives the same schedules as in earlier releases.
 			extra := max(sharedStorageRun, (length / 20).Truncate(sharedStorageRun))
 			campaign(t, chaosRuns(t, "shared-storage"), extra)
+			campaign(t, chaosRuns(t, "limits"), max(limitsRun, (length/10).Truncate(limitsRun)))
 		}
 	})
 	t.Log(total)
 	if c := total.coverage; total.byWorkload["multi-lock"] >= 5*time.Hour && *chaosFaults == "" && *chaosSchedule == "" &&
 		min(c.MultiLocks, c.Revocations, c.RejectedRenewals, c.Failovers, c.Snapshots) == 0 {
 		t.Errorf("inconclusive runs: %v; want at least 1 of each", c)
+	}
+	if c := total.coverage; total.withLimits >= 5*time.Hour && *chaosFaults+*chaosSchedule == "" &&
+		min(c.LimitChanges, c.LimitDuplicates, c.GrantsByLimitChange) == 0 {
+		t.Errorf("inconclusive runs: %v; want changes of limits, with duplicates and grants", c)
 	}
 	if f := total.features; total.byWorkload["mixed"] >= 50*time.Hour && *chaosSchedule == "" &&
 		(f.Met != feature.Within(feature.All) || f.GrantsAtRaise == 0) {
@@ -384,6 +407,7 @@ type chaosTotal struct {
 	lasted         map[string]time.Duration
 	longest        map[string]time.Duration // longest time without a grant
 	byWorkload     map[string]time.Duration // virtual time; a run may count for several
+	withLimits     time.Duration            // virtual time of the runs with Workload.Limits
 	ops, answered  int
 	holds          int
 	violations     int
@@ -404,6 +428,9 @@ func (c *chaosTotal) add(run chaosRun, r testcluster.ChaosReport, took time.Dura
 	defer c.mu.Unlock()
 	for _, name := range run.workloads() {
 		c.byWorkload[name] += r.Elapsed
+	}
+	if run.opts.Workload.Limits {
+		c.withLimits += r.Elapsed
 	}
 	profile := run.name
 	c.runs[profile]++

@@ -43,6 +43,7 @@ func (m mix) drawn(o ChaosOptions) *mix {
 	if m.features.Has(feature.Upgrade) {
 		m.upgrade = drawUpgrade(chance, o.Nodes, o.Duration)
 	}
+	m.features |= feature.Limits.If(chance.IntN(3) > 0) // drawn last, so that earlier seeds keep their other choices
 	return &m
 }
 

@@ -168,7 +168,8 @@ func isRejection(reply any) bool {
 func modifiesState(method string) bool {
 	switch method {
 	case semav1.Sema_Acquire_FullMethodName, semav1.Sema_Touch_FullMethodName, semav1.Sema_TouchAll_FullMethodName,
-		semav1.Sema_Release_FullMethodName, semav1.Sema_ForceRelease_FullMethodName, semav1.Swapper_Swap_FullMethodName:
+		semav1.Sema_Release_FullMethodName, semav1.Sema_ForceRelease_FullMethodName, semav1.Swapper_Swap_FullMethodName,
+		semav1.Limiter_SetLimit_FullMethodName:
 		return true
 	}
 	return false

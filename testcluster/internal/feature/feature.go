@@ -31,6 +31,7 @@ const (
 	Redis
 	Quotas
 	Upgrade
+	Limits
 
 	count = iota
 )
@@ -43,7 +44,7 @@ const (
 )
 
 var names = [count]string{"permits", "weight", "shared", "minimum hold time", "maximum hold time", "multi-lock",
-	"waiting", "revocation", "forced release", "stream", "unary", "HTTP", "Redis", "quotas", "upgrade"}
+	"waiting", "revocation", "forced release", "stream", "unary", "HTTP", "Redis", "quotas", "upgrade", "limits"}
 
 // Has reports whether s includes all features of other.
 func (s Set) Has(other Set) bool { return s&other == other }
@@ -87,12 +88,12 @@ func Of(t sema.Terms) Set {
 	return s
 }
 
-// Draw returns a random set that includes required. Each other feature has a probability of two thirds.
+// Draw returns a random set that includes required. Each other feature but Limits has a probability of two thirds.
 // The set has at least one protocol, and a weight comes with a mode that allows it.
 func Draw(chance *rand.Rand, required Set) Set {
 	for {
 		s := required
-		for f := range All.Each() {
+		for f := range (All &^ Limits).Each() {
 			s |= f.If(chance.IntN(3) > 0)
 		}
 		if s&Protocols != 0 && (!s.Has(Weight) || s&(Permits|Shared) != 0) {

@@ -15,7 +15,7 @@ func TestDrawReachesEveryPairAndOmitsEveryFeature(t *testing.T) {
 	var drawn Pairs
 	var omitted Set
 	for range 50 {
-		s := Draw(chance, 0)
+		s := Draw(chance, Limits.If(chance.IntN(2) == 0))
 		drawn = drawn.Union(Within(s))
 		omitted = omitted | All&^s
 	}
@@ -40,6 +40,8 @@ func TestObserveCountsOnlyWhatTookEffect(t *testing.T) {
 	limited.Account = &fsm.Account{Identity: "i", AllNames: 1}
 	release := fsm.Command{Kind: fsm.Release, Name: "a", Token: 1}
 	revoke := fsm.Command{Kind: fsm.Revoke, Name: "a", Token: 1}
+	throttle := fsm.Command{Kind: fsm.SetLimit, Name: "a", Owner: "operator", Limit: &fsm.LimitArgs{Permits: 1}}
+	lift := fsm.Command{Kind: fsm.SetLimit, Name: "a", Limit: &fsm.LimitArgs{Clear: true}}
 	for _, c := range []struct {
 		name     string
 		commands []fsm.Command
@@ -55,6 +57,8 @@ func TestObserveCountsOnlyWhatTookEffect(t *testing.T) {
 		{"a late revocation", []fsm.Command{write, release, revoke}, 0, "none"},
 		{"a quota that is not reached", []fsm.Command{limited}, 0, "none"},
 		{"a quota that is reached", []fsm.Command{other, limited}, 0, "unary + quotas"},
+		{"under a limit", []fsm.Command{throttle, write}, 0, "unary + limits"},
+		{"after a limit", []fsm.Command{throttle, lift, write}, 0, "none"},
 		{"during an upgrade", []fsm.Command{read, fsm.Mark(fsm.Level)}, 1, "shared + HTTP, shared + upgrade, HTTP + upgrade"},
 		{"after an upgrade", []fsm.Command{fsm.Mark(fsm.Level), write}, 1, "none"},
 	} {

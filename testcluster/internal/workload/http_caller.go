@@ -83,7 +83,7 @@ func (h *httpCaller) send(ctx context.Context, req httpRequest) httpResponse {
 	if h.machine.Faults.MaybeDelay(ctx) != nil {
 		return httpResponse{}
 	}
-	if req.acquire != 0 && req.attempt == history.NoAttempt {
+	if req.call != 0 && req.attempt == history.NoAttempt {
 		return h.exchange(ctx, req)
 	}
 	if delay, yes := h.machine.Faults.Draw(callfault.Duplicate); yes {
@@ -126,10 +126,10 @@ func (h *httpCaller) sendCopy(req httpRequest, delay time.Duration) {
 
 // exchange sends a request to a random node and records it. ctx must have a deadline.
 func (h *httpCaller) exchange(ctx context.Context, req httpRequest) httpResponse {
-	record := history.Request{Op: req.acquire, Kind: req.kind, Attempt: req.attempt, Copy: req.copy,
+	record := history.Request{Op: req.call, Kind: req.kind, Attempt: req.attempt, Copy: req.copy,
 		Node: h.machine.Nodes[h.intN(int64(len(h.machine.Nodes)))], Start: h.rec.At(time.Now())}
 	var call *history.Call
-	if req.acquire == 0 {
+	if req.call == 0 {
 		deadline, _ := ctx.Deadline()
 		req.op.Patience = time.Until(deadline)
 		call = h.rec.Begin(req.op)

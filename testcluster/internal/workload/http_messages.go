@@ -19,9 +19,9 @@ import (
 
 type httpRequest struct {
 	op history.Op
-	// acquire is the ID of op if it is an acquire, which its worker records. Otherwise it is 0, and
+	// call is the ID of op if it is an acquire or changes a limit, which its worker records. Otherwise it is 0, and
 	// each request is recorded as a separate op.
-	acquire int
+	call    int
 	kind    history.Kind // differs from op.Kind if the request cancels an acquire
 	attempt history.AttemptKind
 	key     attemptJSON
@@ -48,6 +48,8 @@ type requestJSON struct {
 	AtMost  string     `json:"atMost,omitempty"`
 	Also    []partJSON `json:"also,omitempty"`
 	Grace   string     `json:"grace,omitempty"`
+	Limit   *int       `json:"limit,omitempty"`
+	Clear   bool       `json:"clear,omitempty"`
 }
 
 type partJSON struct {
@@ -72,6 +74,13 @@ func (r httpRequest) encode() (method, path string, body []byte) {
 	case history.Revoke:
 		path = "/v1/revoke"
 		fields.Grace = r.op.Grace.String()
+	case history.SetLimit:
+		path = "/v1/limit"
+		fields.Owner = r.op.Owner
+		fields.Limit = &r.op.Permits
+	case history.ClearLimit:
+		path = "/v1/limit"
+		fields.Clear = true
 	default:
 		path = "/v1/acquire"
 		terms := r.op.Terms
