@@ -53,7 +53,7 @@ def test_conditions_select_records(client: semanode.Client, name: str) -> None:
 
     first, second = use(client, name, owner="anna@host"), use(client, name + "/b", owner="ben@host")
     assert tokens() == tokens(since=timedelta(hours=1)) == [second, first]
-    assert tokens(exact=True) == tokens(owner="nna") == tokens("", token=first) == [first]
+    assert tokens(exact=True) == tokens(owner="NNa") == tokens("", token=first) == [first]
     assert tokens(until=timedelta(hours=1)) == []
     newest = client.history(name).result().records[0]
     during = newest.granted_at + newest.duration / 2

@@ -146,7 +146,7 @@ type HistoryFilter struct {
 	Since *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
 	Until *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=until,proto3" json:"until,omitempty"`
 	Token uint64                 `protobuf:"varint,5,opt,name=token,proto3" json:"token,omitempty"`
-	// The owner contains this text.
+	// The owner contains this text, ignoring case.
 	Owner string `protobuf:"bytes,6,opt,name=owner,proto3" json:"owner,omitempty"`
 	// As in ListRequest.
 	Within        []string `protobuf:"bytes,7,rep,name=within,proto3" json:"within,omitempty"`

@@ -1,7 +1,6 @@
 package history
 
 import (
-	"bytes"
 	"context"
 	"math"
 	"slices"
@@ -20,14 +19,13 @@ type filter struct {
 	within       []string // what the caller may read; empty for everything
 	since, until int64
 	token        uint64
-	owner        string
-	ownerBytes   []byte
+	owner        string // in lower case
 	pauses       pauses
 }
 
 func newFilter(q sema.HistoryQuery, within []string) *filter {
 	f := &filter{exact: q.Exact, within: within, since: nanos(q.Since, math.MinInt64), until: nanos(q.Until, math.MaxInt64),
-		token: q.Token, owner: q.Owner, ownerBytes: []byte(q.Owner)}
+		token: q.Token, owner: strings.ToLower(q.Owner)}
 	if f.readable(q.Prefix) {
 		f.prefixes = []string{q.Prefix}
 		return f
@@ -63,6 +61,10 @@ func matchesName[T string | []byte](f *filter, name T) bool {
 	return false
 }
 
+func matchesOwner[T string | []byte](f *filter, owner T) bool {
+	return f.owner == "" || strings.Contains(strings.ToLower(string(owner)), f.owner)
+}
+
 func (f *filter) wantsName(name []byte) bool { return matchesName(f, name) }
 
 func (f *filter) overlaps(b bounds) bool {
@@ -81,7 +83,7 @@ func (f *filter) matchesRecord(r *record) bool {
 	if r.blockedUntil != 0 && r.end != sema.EndExpired {
 		r.blockedUntil = f.pauses.extend(r.ended, r.blockedUntil)
 	}
-	return f.overlaps(bounds{r.granted, r.ended, max(r.ended, r.blockedUntil), r.token, r.token}) && bytes.Contains(r.owner, f.ownerBytes) &&
+	return f.overlaps(bounds{r.granted, r.ended, max(r.ended, r.blockedUntil), r.token, r.token}) && matchesOwner(f, r.owner) &&
 		slices.ContainsFunc(r.parts, func(p part) bool { return matchesName(f, p.name) })
 }
 
@@ -100,7 +102,7 @@ func (f *filter) matchesSummary(s *summary) bool {
 		nameMatches = slices.ContainsFunc(f.prefixes, func(p string) bool { return strings.HasPrefix(p, s.Name) })
 	}
 	return nameMatches &&
-		(s.moreOwners || slices.ContainsFunc(s.owners, func(owner string) bool { return strings.Contains(owner, f.owner) }))
+		(s.moreOwners || slices.ContainsFunc(s.owners, func(owner string) bool { return matchesOwner(f, owner) }))
 }
 
 // eachLive calls visit for each matching name of the matching locks in the machine.
@@ -119,7 +121,7 @@ func (f *filter) ifMatches(now int64, visit func(*fsm.Lock)) func(*fsm.Lock) {
 		if l.End == sema.StillHeld {
 			l.Ended = max(l.Ended, now) // the last entry of an idle cluster is not recent
 		}
-		if f.overlaps(boundsOf(l)) && strings.Contains(l.Owner, f.owner) && matchesName(f, l.Part.Name) {
+		if f.overlaps(boundsOf(l)) && matchesOwner(f, l.Owner) && matchesName(f, l.Part.Name) {
 			visit(l)
 		}
 	}

@@ -98,6 +98,7 @@ func TestQueryConditionsAndPages(t *testing.T) {
 		{sema.HistoryQuery{Token: 2}, []uint64{2}},
 		{sema.HistoryQuery{Token: 5}, []uint64{5}},
 		{sema.HistoryQuery{Owner: "of ab"}, []uint64{6, 3}},
+		{sema.HistoryQuery{Owner: "OF aB"}, []uint64{6, 3}},
 	} {
 		for c.q.Limit = range 4 {
 			if got := tokensOf(n.query(c.q)); !slices.Equal(got, c.want) {

@@ -51,7 +51,7 @@ def last_end(record: HistoryRecord) -> datetime:
 
 def matching_names(record: HistoryRecord, query: Query) -> list[str]:
     """Return the names by which a record matches a query."""
-    if query.token not in (None, record.token) or query.owner not in record.owner:
+    if query.token not in (None, record.token) or query.owner.lower() not in record.owner.lower():
         return []
     if query.until and record.granted_at > query.until:
         return []
