@@ -89,6 +89,7 @@ func TestIncident(t *testing.T) {
 	p.shows("#deadlocks", "1 suspected deadlock", "job-a holds accounts and waits for <b>orders",
 		"job-b holds <b>orders and waits for accounts", "multi-lock")
 	p.press("#deadlocks a")
+	p.press("#semaphores .details a")
 	p.shows("#records", "job-a", "job-b", "still held", "still waiting")
 	end()
 	p.until(`document.getElementById('deadlocks').hidden`)
@@ -176,6 +177,20 @@ func TestHeldAtMinute(t *testing.T) {
 	minute := info.CreatedAt.UTC().Format("2006-01-02 15:04")
 	shared.shows("#period", "between "+minute+":00 and "+minute+":59 UTC.")
 	shared.shows("#records", "nightly", "alice")
+}
+
+func TestContentionKeepsHeldAt(t *testing.T) {
+	t.Parallel()
+	const period = "between 2025-01-31 00:00:00 and 2025-01-31 23:59:59"
+	p := open(t, incident().serve(t)+"?view=history", timeZone("UTC"))
+	p.search("at", "2025-01-31")
+	p.shows("#period", period)
+	p.press("#to-contention")
+	p.shows("#ranking", "billing/leader")
+	p.shows("#period", period)
+	p.press("#to-history")
+	p.shows("#records", "billing/leader")
+	p.shows("#period", period)
 }
 
 // The history shows why a job was skipped, and the ranking shows the waits that timed out.

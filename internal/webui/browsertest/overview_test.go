@@ -166,6 +166,13 @@ rules: [{who: [team], names: ["team/"], rights: [read]}]
 	p.until(restricted)
 }
 
+func TestPageExplainsMarksAndColors(t *testing.T) {
+	t.Parallel()
+	p := open(t, incident().serve(t))
+	p.press("#key summary")
+	p.shows("#key", "300+", "lower bound", "12?", "last known value", "Green", "Amber", "Red", "Gray")
+}
+
 func TestViewsShareClockFormat(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1, "")

@@ -64,9 +64,10 @@ var rowOrders = map[string]string{"folded": "", "scattered": "?sort=owner"}
 
 // virtualTime runs the page's timeouts on a virtual clock, and records the time of each request. The clock stands
 // still while a poll is in progress, as if the server responded at once, which gives the highest request rate.
+// It never passes window.stopAt.
 const virtualTime = `(() => {
 	const {fetch} = window;
-	const timers = [];
+	const timers = new Set();
 	let now = 0;
 	let pending = 0;
 	const track = (promise) => {
@@ -76,7 +77,13 @@ const virtualTime = `(() => {
 
 	window.sentAt = [];
 	performance.now = () => now;
-	window.setTimeout = (run, delay) => timers.push({run, at: now + delay});
+	window.stopAt = Infinity;
+	window.setTimeout = (run, delay) => {
+		const timer = {run, at: now + delay};
+		timers.add(timer);
+		return timer;
+	};
+	window.clearTimeout = (timer) => timers.delete(timer);
 	window.fetch = (url, options) => {
 		sentAt.push(now);
 		return track(fetch(url, options));
@@ -87,8 +94,9 @@ const virtualTime = `(() => {
 	};
 
 	setInterval(() => {
-		if (pending === 0 && timers.length > 0) {
-			const next = timers.sort((a, b) => a.at - b.at).shift();
+		const [next] = [...timers].sort((a, b) => a.at - b.at);
+		if (pending === 0 && next?.at <= stopAt) {
+			timers.delete(next);
 			now = next.at;
 			next.run();
 		}

@@ -59,7 +59,7 @@ func TestRevokeEndsWithTTL(t *testing.T) {
 	p.shows("#release-progress", "Done.")
 }
 
-// If the lock changes hands while the dialog is open, the new holder keeps it.
+// If the lock changes hands before the dialog has noticed, the new holder keeps it.
 func TestRevokeSparesNextHolder(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1, "")
@@ -67,6 +67,7 @@ func TestRevokeSparesNextHolder(t *testing.T) {
 	first := c.hold(by, "job", "alice")
 	p := open(t, c.url(0))
 	p.press(row("job") + " button")
+	p.until(`window.fetch = ((fetch) => (url, options) => url.startsWith('v1/get') ? new Promise(() => {}) : fetch(url, options))(fetch)`)
 	p.press(details("job") + " .primary")
 	c.release(by, "job", first)
 	next := c.hold(by, "job", "bob")

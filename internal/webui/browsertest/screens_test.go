@@ -97,6 +97,25 @@ func (s scene) serve(t *testing.T) string {
 	return server.URL
 }
 
+// watchOf returns a scene's intercept function that sends events on the watch stream.
+func watchOf(events <-chan object) func(http.ResponseWriter, *http.Request) bool {
+	return func(w http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Path != "/v1/watch" {
+			return false
+		}
+		for {
+			select {
+			case event := <-events:
+				text, _ := json.Marshal(event)
+				fmt.Fprintf(w, "data: %s\n\n", text)
+				w.(http.Flusher).Flush()
+			case <-r.Context().Done():
+				return true
+			}
+		}
+	}
+}
+
 // incident returns a scene with a deadlock, and a history with gaps, a summary and every outcome.
 func incident() scene {
 	const m = time.Minute
@@ -167,7 +186,7 @@ func TestScreens(t *testing.T) {
 		{"name": "license/cad", "holding": 3, "permitsInUse": 3, "permitLimit": 3, "waiting": 1,
 			"line": []object{{"position": 1, "owner": "ws-9", "permits": 3, "since": ago(9 * time.Minute)}}, "holders": []object{
 				{"owner": "ws-1", "holderToken": "51", "timeout": "5m0s", "createdAt": ago(time.Hour), "expiresAt": ago(-4 * time.Minute), "permits": 3, "weight": 1, "slots": []int{0}},
-				{"owner": "ws-4", "holderToken": "54", "timeout": "5m0s", "createdAt": ago(time.Minute), "expiresAt": ago(-4 * time.Minute), "permits": 3, "weight": 1, "slots": []int{2}},
+				{"owner": "ws-4", "holderToken": "54", "timeout": "5m0s", "createdAt": ago(6 * time.Minute), "expiresAt": ago(time.Minute), "expired": true, "permits": 3, "weight": 1, "slots": []int{2}},
 				{"owner": "ws-5", "holderToken": "55", "timeout": "5m0s", "createdAt": ago(time.Second), "expiresAt": ago(-4 * time.Minute), "permits": 3, "weight": 1, "slots": []int{1}},
 			}},
 	}
@@ -209,6 +228,7 @@ func TestScreens(t *testing.T) {
 		"busy":       {status: healthy, semaphores: busy, ended: ended},
 		"details":    {status: healthy, semaphores: busy, ended: ended, click: `document.querySelectorAll('.toggle').forEach((b) => b.click())`},
 		"multi":      {status: healthy, semaphores: multi, click: `document.querySelectorAll('.toggle').forEach((b) => b.click())`},
+		"key":        {status: healthy, semaphores: busy, query: "?sort=left", height: 1400, click: `document.querySelector('#key summary').click()`},
 		"empty":      {status: healthy},
 		"many":       {status: healthy, semaphores: many, query: "?prefix=job/", click: `document.getElementById('more').scrollIntoView()`},
 		"groups":     {status: healthy, semaphores: append(shards, busy...), click: `document.querySelector('.group .toggle').click()`},

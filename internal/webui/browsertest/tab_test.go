@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -112,6 +113,20 @@ func (p tab) shows(selector string, texts ...string) {
 		p.Fatal(err)
 	}
 	p.until(fmt.Sprintf(`%s.every((text) => document.querySelector(%q)?.innerText.includes(text))`, wanted, selector))
+}
+
+// hides waits until the element that a selector finds is not displayed.
+func (p tab) hides(selector string) {
+	p.Helper()
+	p.until(fmt.Sprintf(`!document.querySelector(%q).checkVisibility()`, selector))
+}
+
+// lacks fails the test if the page displays a text.
+func (p tab) lacks(text string) {
+	p.Helper()
+	if all := p.text(); strings.Contains(all, text) {
+		p.Errorf("the page displays %q:\n%s", text, all)
+	}
 }
 
 // press clicks the first element that matches selector, once it is visible, enabled and not covered.

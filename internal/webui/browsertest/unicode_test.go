@@ -5,6 +5,19 @@ import (
 	"testing"
 )
 
+func TestInvalidEscapeInURLIsReported(t *testing.T) {
+	t.Parallel()
+	address := incident().serve(t)
+	p := open(t, address+"?view=history&owner=%C3")
+	p.shows("#records", "billing")
+	p.shows("#notices", "not valid UTF-8")
+	p.navigate(address + "?prefix=a%FF")
+	p.shows("#notices", "not valid UTF-8")
+	p.navigate(address + "?prefix=100%&search=%EF%BF%BD")
+	p.shows("#count", "No locks with prefix “100%”")
+	p.lacks("not valid UTF-8")
+}
+
 func TestFiltersRejectUnpairedSurrogates(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1, "")

@@ -3,12 +3,35 @@ package browsertest_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/semanode/sema"
 )
+
+// Requests of one owner in one log entry have the same owner and time.
+func TestIdenticalWaitersLeaveTheQueue(t *testing.T) {
+	t.Parallel()
+	request := object{"owner": "bob", "since": time.Now(), "waitingFor": "other"}
+	withQueue := func(n int) object {
+		lock := cannedLocks(cannedHolder("alice", time.Hour), "job")[0]
+		lock["line"] = slices.Repeat([]object{request}, n)
+		lock["reservations"] = lock["line"]
+		lock["waiting"] = n
+		lock["reserved"] = n
+		return object{"semaphores": []object{lock}, "synced": true}
+	}
+	events := make(chan object, 1)
+	p := open(t, scene{status: incident().status, intercept: watchOf(events)}.serve(t))
+	events <- withQueue(8)
+	p.press(row("job") + " button")
+	const lengths = `['.line', '.reservations'].map((list) => document.querySelector(list).children.length).join()`
+	p.until(lengths + ` === '8,8'`)
+	events <- withQueue(3)
+	p.until(lengths + ` === '3,3'`)
+}
 
 // The table and the history show whether a waiter reads, writes or takes permits.
 func TestWaitersShowRequestedMode(t *testing.T) {

@@ -16,12 +16,13 @@ for (const button of table.querySelectorAll('thead button')) {
   button.addEventListener('click', () => navigate(urlOf({ ...route(), by: button.value })));
 }
 
-/** @param {Route} from @param {AbortSignal} signal */
-export function showContention(from, signal) {
+/** Returns true if the search succeeded and found nothing. @param {Route} from @param {AbortSignal} signal */
+export async function showContention(from, signal) {
   const by = totals.has(from.by) ? from.by : 'waited';
   markSorted(table, by, true);
   byID('ranking').replaceChildren();
-  return run(signal, async () => {
+  let isEmpty = false;
+  await run(signal, async () => {
     /** @type {Record<string, string>} */
     const params = { ...parameters(from), by };
     const { names, approximate, coverage } = /** @type {Ranking} */ (await read('v1/history/top', params, signal));
@@ -32,12 +33,14 @@ export function showContention(from, signal) {
     const { at, since, until, owner } = from;
     byID('ranking').replaceChildren(...names.map((usage) => createRow(usage, total(usage) / highest || 0, { at, since, until, owner })));
     drawCoverage(coverage, Boolean(params.stale));
-    if (names.length === 0) {
+    isEmpty = names.length === 0;
+    if (isEmpty) {
       return `No names to rank by ${totals.get(by)}.`;
     }
     const bounds = approximate ? ' There were too many names to count exactly, so the totals are lower bounds.' : '';
     return `The top ${plural(names.length, 'name')} by ${totals.get(by)}, as of ${timestamp(now())}.${bounds}`;
   });
+  return isEmpty;
 }
 
 /** @param {Usage} usage @param {number} share of the highest total @param {Route} filters */

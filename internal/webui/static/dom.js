@@ -74,7 +74,8 @@ export function setText(to, text) {
 }
 
 /**
- * Updates an element's children to match items. It reuses existing children and preserves the focus.
+ * Updates an element's children to match items. It reuses existing children and preserves the focus. Items with the
+ * same key each get a child.
  * @template Item
  * @param {Element} parent @param {Item[]} items
  * @param {(item: Item) => string} keyOf
@@ -82,24 +83,23 @@ export function setText(to, text) {
  * @param {(made: any, item: Item) => void} update
  */
 export function syncChildren(parent, items, keyOf, create, update) {
-  const wanted = new Set(items.map(keyOf));
-  const there = new Map();
+  /** @type {Map<string, HTMLElement[]>} */
+  const unused = new Map();
   for (const child of /** @type {HTMLElement[]} */ ([...parent.children])) {
     const key = child.dataset.key ?? '';
-    if (wanted.has(key)) {
-      there.set(key, child);
-    } else {
-      passFocus(child);
-      child.remove();
-    }
+    unused.set(key, [...(unused.get(key) ?? []), child]);
+  }
+  const reused = items.map((item) => unused.get(keyOf(item))?.shift());
+  for (const child of [...unused.values()].flat()) {
+    passFocus(child);
+    child.remove();
   }
   const focused = document.activeElement;
   items.forEach((item, i) => {
-    const key = keyOf(item);
-    let child = there.get(key);
+    let child = reused[i];
     if (!child) {
       child = create(item);
-      child.dataset.key = key;
+      child.dataset.key = keyOf(item);
     }
     if (parent.children[i] !== child) {
       parent.insertBefore(child, parent.children[i] ?? null);

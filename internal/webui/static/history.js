@@ -26,14 +26,18 @@ const endings = new Map([
   ['maximum', 'maximum hold time'],
 ]);
 
-/** @param {Route} from @param {AbortSignal} signal */
-export function showHistory(from, signal) {
+/** Returns true if the search succeeded and found nothing. @param {Route} from @param {AbortSignal} signal */
+export async function showHistory(from, signal) {
+  let isEmpty = false;
   byID('history').hidden = true;
-  return run(signal, () => {
+  await run(signal, async () => {
     const results = new Results(parameters(from), Boolean(from.at), signal);
     byID('older').onclick = () => results.loading || run(signal, () => results.loadMore());
-    return results.loadMore();
+    const status = await results.loadMore();
+    isEmpty = results.isEmpty;
+    return status;
   });
+  return isEmpty;
 }
 
 /** The pages of one query that have been loaded. */
@@ -59,6 +63,10 @@ class Results {
     this.#params = params;
     this.#heldAt = heldAt;
     this.#signal = signal;
+  }
+
+  get isEmpty() {
+    return this.#spans.length === 0;
   }
 
   /** Loads and displays about one more page. It returns the status. */
@@ -112,7 +120,9 @@ class Results {
       const page = exact ? { semaphores: [(await get('v1/get', { name: prefix, line }, this.#signal)).body] } : (await get('v1/list', { prefix, line }, this.#signal)).body;
       const end = Date.parse(until) || Infinity;
       const asOf = this.#spans.find(({ kind }) => kind === 'held')?.ended ?? now(); // so that no wait outlasts its holder in the timeline
-      const spans = page.semaphores.flatMap((s) => (s.line ?? []).filter((w) => w.owner.includes(owner) && Date.parse(w.since) <= end).map((w) => waiterSpan(s, w, asOf)));
+      /** @param {Waiter} waiter */
+      const matches = (waiter) => waiter.owner.toLowerCase().includes(owner.toLowerCase()) && Date.parse(waiter.since) <= end;
+      const spans = page.semaphores.flatMap((s) => (s.line ?? []).filter(matches).map((w) => waiterSpan(s, w, asOf)));
       this.#spans.push(...spans);
       this.#waiting = spans.length;
       this.#allWaiters = !page.next && page.semaphores.every((s) => s.waiting === (s.line?.length ?? 0));

@@ -22,6 +22,9 @@ export const needsCheck = (holder) => Boolean(holder.expired) || inDoubtFor(hold
 /** Reports whether the check of a holder is so late that its state is unknown. @param {Holder} holder */
 export const isUnchecked = (holder) => inDoubtFor(holder) > checkWithin;
 
+/** Reports whether a holder let its TTL expire, rather than its minimum hold time. @param {Holder} holder */
+export const isOverdue = (holder) => Boolean(holder.expired) && !holder.finished;
+
 /** Returns "" for a lock without a TTL. @param {Holder} holder */
 export const ttlOf = ({ expiresAt, timeout }) => (expiresAt ? preciseDuration(parseDuration(timeout)) : '');
 
@@ -31,12 +34,15 @@ export function sinceRenewal({ createdAt, updatedAt }) {
   return renewed ? duration(between(updatedAt)) : '';
 }
 
-/** Returns a text such as "TTL 30 s · renewed 7 s ago". @param {Holder} holder */
-export function leaseText(holder) {
-  const ttl = ttlOf(holder);
-  if (isUnchecked(holder)) {
-    return `TTL ${ttl} · last renewal unknown`;
+/**
+ * Returns a text such as "TTL 30 s · renewed 7 s ago".
+ * @param {Holder} holder @param {boolean} stale whether the holder is only the last known state
+ */
+export function leaseText(holder, stale) {
+  const ttl = holder.expiresAt ? `TTL ${ttlOf(holder)}` : 'no TTL';
+  if (stale || isUnchecked(holder)) {
+    return `${ttl} · last renewal unknown`;
   }
   const age = sinceRenewal(holder);
-  return `${ttl ? `TTL ${ttl}` : 'no TTL'} · ${age ? `renewed ${age} ago` : 'never renewed'}`;
+  return `${ttl} · ${age ? `renewed ${age} ago` : 'never renewed'}`;
 }

@@ -3,7 +3,7 @@
 
 import { get, Refusal } from './api.js';
 import { byID, element, setText } from './dom.js';
-import { amend, navigate, route, urlOf } from './route.js';
+import { amend, hasInvalidEscape, navigate, route, urlOf } from './route.js';
 import { now, timestamp, zone, zoneName } from './time.js';
 
 /** @import { Coverage, Gap } from './api.js' */
@@ -53,7 +53,9 @@ export async function resolveTimes(typed, signal) {
     if (error) {
       throw new Refusal('INVALID', error);
     }
-    amend(pinned);
+    if (!hasInvalidEscape()) { // rewriting the URL would hide it
+      amend(pinned);
+    }
     setText(byID('period'), [`Locks held ${periodText(Date.parse(from), Date.parse(to))}.`, ...notes].join(' '));
     resolved = { ...typed, ...pinned, from, to };
     return 'Loading…';
@@ -74,8 +76,8 @@ function periodText(from, to) {
  */
 export function parameters(from) {
   const params = { prefix: from.prefix ?? '', exact: from.exact && from.prefix ? 'true' : '', owner: from.owner ?? '', token: from.token?.trim() ?? '' };
-  if (!/^\d*$/.test(params.token)) {
-    throw new Refusal('INVALID', 'The token must be a number, such as 1799156798482913.');
+  if (params.token && !/^0*[1-9]\d*$/.test(params.token)) {
+    throw new Refusal('INVALID', 'The token must be a positive number, such as 1799156798482913.');
   }
   return { ...params, since: from.from, until: from.to };
 }

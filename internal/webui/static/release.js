@@ -11,6 +11,7 @@ import { between, duration, lastLeaseEnd, timestamp } from './time.js';
 const dialog = byID('release');
 const confirm = byID('release-confirm');
 const progress = byID('release-progress');
+const gone = 'This holder no longer holds the lock.';
 
 let shown = new AbortController(); // keeps late responses out of the dialog for another lock
 
@@ -26,17 +27,28 @@ export function askToEnd(name, holder, force) {
   setText(byID('release-also-title'), force ? 'Also releases' : 'Also revokes');
   setText(byID('release-also'), (holder.also ?? []).map((part) => readable(part.name)).join('\n'));
   byID('release-also').hidden = byID('release-also-title').hidden = !holder.also;
-  byID('release-error').hidden = byID(force ? 'release-safe' : 'release-warning').hidden = true;
-  confirm.hidden = byID(force ? 'release-warning' : 'release-safe').hidden = false;
+  byID('release-error').hidden = true;
+  byID('release-safe').hidden = force;
+  byID('release-warning').hidden = !force;
   confirm.className = force ? 'danger' : 'primary';
   confirm.onclick = () => end(name, holder.holderToken, force, signal);
   confirm.form.reset();
   setText(confirm, force ? 'Force release' : 'Revoke');
   setText(progress, '');
-  setText(byID('release-cancel'), 'Cancel');
   showLease(holder);
+  offerAction(true);
   dialog.showModal();
+  dialog.scrollTop = 0; // the focus on a button has scrolled past the facts
   followLease(name, holder.holderToken, signal);
+}
+
+/** Shows or hides the button that ends the lock, and the text that explains it. @param {boolean} offered */
+function offerAction(offered) {
+  if (document.activeElement === confirm || byID('release-offer').contains(document.activeElement)) {
+    byID('release-cancel').focus();
+  }
+  confirm.hidden = byID('release-offer').hidden = !offered;
+  setText(byID('release-cancel'), offered ? 'Cancel' : 'Close');
 }
 
 /** @param {Holder} holder */
@@ -45,6 +57,8 @@ function showLease(holder) {
   const state = holder.finished ? ' (released, kept for its minimum hold time)' : holder.expired ? ' (expired)' : '';
   setText(byID('release-ttl'), (ttlOf(holder) || 'none') + state);
   setText(byID('release-renewal'), age ? `${age} ago` : `never (acquired ${duration(between(holder.createdAt))} ago)`);
+  const isRevoked = holder.cutoff?.reason === 'revoked' && !holder.finished;
+  setText(byID('release-revoked'), isRevoked ? `This lock is already revoked, and ends by ${timestamp(lastLeaseEnd(holder, holder.expiresAt ?? ''))}. Another revocation can only shorten its grace period.` : '');
 }
 
 /**
@@ -55,16 +69,25 @@ async function followLease(name, token, signal) {
   for (; dialog.open && !signal.aborted; await pause()) {
     try {
       const holder = await findHolder(name, token, signal);
-      if (!holder) {
-        setText(byID('release-renewal'), 'no longer held');
-        return;
+      if (holder) {
+        showLease(holder);
+      } else {
+        showGone();
       }
-      showLease(holder);
     } catch {
       if (!signal.aborted) {
         setText(byID('release-renewal'), 'unknown (the last check failed)');
       }
     }
+  }
+}
+
+function showGone() {
+  setText(byID('release-renewal'), 'no longer held');
+  if (!confirm.hidden) {
+    offerAction(false);
+    byID('release-error').hidden = true; // it may advise a retry
+    setText(progress, gone);
   }
 }
 
@@ -79,9 +102,8 @@ async function findHolder(name, token, signal) {
 
 /** @param {string} name @param {string} token @param {boolean} force @param {AbortSignal} signal */
 async function end(name, token, force, signal) {
-  setText(byID('release-cancel'), 'Close');
-  byID('release-cancel').focus();
-  confirm.hidden = byID('release-safe').hidden = byID('release-warning').hidden = true;
+  offerAction(false);
+  byID('release-error').hidden = true;
   setText(byID('release-title'), force ? 'Forced release' : 'Revocation');
   setText(progress, 'Requested. Waiting for the cluster…');
   try {
@@ -90,10 +112,23 @@ async function end(name, token, force, signal) {
     await (force ? dialog.close() : follow(name, token, signal));
   } catch (error) {
     if (!signal.aborted) {
-      setText(progress, '');
-      setText(byID('release-error'), explain(error, force));
-      byID('release-error').hidden = false;
+      showFailure(error instanceof Refusal ? error : new Refusal('', String(error)), force);
     }
+  }
+}
+
+/** The errors after which the same request may succeed. */
+const temporary = ['UNREACHABLE', 'PROXY_ERROR', 'OUTCOME_UNKNOWN', 'NOT_LEADER', 'CLOSED', 'OVERLOADED', 'LIMIT'];
+
+/** @param {Refusal} refusal @param {boolean} force */
+function showFailure(refusal, force) {
+  setText(progress, '');
+  setText(byID('release-error'), explain(refusal, force));
+  byID('release-error').hidden = false;
+  if (temporary.includes(refusal.code)) {
+    offerAction(true);
+    setText(confirm, 'Try again');
+    setText(byID('release-cancel'), 'Close'); // the request may have taken effect
   }
 }
 
@@ -118,6 +153,7 @@ async function follow(name, token, signal) {
   }
 }
 
+addEventListener('popstate', () => dialog.close());
 dialog.addEventListener('close', () => {
   // The button that opened the dialog was removed with its lock. The focus then stays in the dialog until the next frame.
   if (!dialog.open && (document.activeElement === document.body || dialog.contains(document.activeElement))) {
@@ -125,16 +161,15 @@ dialog.addEventListener('close', () => {
   }
 });
 
-/** @param {unknown} error @param {boolean} force */
-function explain(error, force) {
-  const { code, message } = error instanceof Refusal ? error : new Refusal('', String(error));
+/** @param {Refusal} refusal @param {boolean} force */
+function explain({ code, message }, force) {
   const outcomeUnknown = `The lock may or may not have been ${force ? 'released' : 'revoked'}. It is safe to try again.`;
   switch (code) {
     case 'DENIED':
       return `You do not have permission to ${force ? 'force-release' : 'revoke'} this lock: ${message}`;
     case 'NOT_HELD':
     case 'NOT_FOUND':
-      return 'This holder no longer holds the lock.';
+      return gone;
     case 'UNREACHABLE':
       return `The server did not respond. ${outcomeUnknown}`;
     case 'PROXY_ERROR':

@@ -11,6 +11,12 @@ import { element, isolated } from './dom.js';
 /** @returns {Route} */
 export const route = () => Object.fromEntries(new URLSearchParams(location.search));
 
+/** Reports whether a parameter has an escape that is not valid UTF-8. The route has U+FFFD in its place. */
+export function hasInvalidEscape() {
+  const withoutValidReplacements = location.search.replace(/%EF%BF%BD/gi, '-');
+  return [...new URLSearchParams(withoutValidReplacements).values()].some((value) => value.includes('\ufffd'));
+}
+
 /** Returns the URL of a route, without its empty parameters. @param {Route} to */
 export function urlOf(to) {
   const query = new URLSearchParams(Object.entries(to).filter(([, value]) => value)).toString();
@@ -54,6 +60,9 @@ export function linkToExpired(anchor, expired, { prefix = '', search = '' }) {
 
 /** Returns a link to the history of a name, unless the user may not read the name. @param {string} name */
 export const nameLink = (name) => (name === hiddenName ? isolated(name) : link(historyOf(name), isolated(name)));
+
+/** Returns a link to the holders of a name, unless the user may not read the name. @param {string} name */
+export const lockLink = (name) => (name === hiddenName ? isolated(name) : link({ prefix: name, expand: 'true' }, isolated(name)));
 
 /** Returns a link to the history of the name or prefix of a total. @param {Usage} usage @param {Route} [filters] */
 export function usageLink({ name, prefix }, filters = {}) {

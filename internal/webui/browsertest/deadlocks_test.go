@@ -1,0 +1,46 @@
+package browsertest_test
+
+import (
+	"fmt"
+	"net/http"
+	"sync/atomic"
+	"testing"
+)
+
+// A new leader reports no deadlocks for about two seconds, which is at most two polls.
+func TestDeadlockReportOutlastsLeaderChange(t *testing.T) {
+	t.Parallel()
+	var emptyReports atomic.Int32 // that are still to be sent
+	s := incident()
+	s.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Path != "/v1/deadlocks" || emptyReports.Load() == 0 {
+			return false
+		}
+		emptyReports.Add(-1)
+		fmt.Fprint(w, `{"deadlocks": []}`)
+		return true
+	}
+	p := open(t, s.serve(t))
+	p.hasTotals("1 1 0 1")
+	p.until(`!new MutationObserver(() => { window.wasHidden ||= deadlocks.hidden }).observe(deadlocks, {attributes: true})`)
+
+	emptyReports.Store(2)
+	p.hasTotals("1 1 0 ?")
+	p.shows("#deadlocks", "job-a holds accounts", "may be out of date")
+	p.hasTotals("1 1 0 1")
+	p.until(`!window.wasHidden`)
+
+	emptyReports.Store(1000)
+	p.hasTotals("1 1 0 0")
+	p.hides("#deadlocks")
+}
+
+func TestDeadlockNamesLeadToRevocation(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	c.deadlock(c.client(0), c.client(0))
+	p := open(t, c.url(0)+"?view=history")
+	p.press(`#deadlocks a[href*="accounts"]`)
+	p.press(details("accounts") + " .primary")
+	p.shows("#release", "Revoke this lock?", "accounts", "job-a")
+}
