@@ -130,7 +130,7 @@ func TestGroupDetailsLeadToRevokedLock(t *testing.T) {
 	p.focus(group("job/") + " button")
 	p.types(kb.Enter)
 	p.shows(groupDetails("job/")+" .notable li", "job/z", "revoked")
-	p.shows(groupDetails("job/"), "3 more revoked, expired or with waiters")
+	p.shows(groupDetails("job/"), "3 more revoked, expired, limited or with waiters")
 	p.types(kb.Tab + kb.Tab + kb.Tab + kb.Enter) // past the links to all locks and to the expired ones
 	p.hasRows("job/z")
 	p.press(row("job/z") + " button")

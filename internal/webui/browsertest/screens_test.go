@@ -209,6 +209,15 @@ func TestScreens(t *testing.T) {
 	deploy["line"] = []object{{"position": 1, "owner": "migration", "since": ago(time.Minute), "names": 2}}
 	multi := []object{deploy, {"name": "db/main", "holders": []object{}, "holding": 0, "waiting": 0, "reserved": 1,
 		"reservations": []object{{"owner": "migration", "since": ago(time.Minute), "waitingFor": "env/prod"}}}}
+	withLimit := func(lock object, permits int) object {
+		lock["limit"] = object{"permits": permits, "owner": "alice: incident 12", "since": ago(time.Hour)}
+		return lock
+	}
+	limited := append(cannedLocks(cannedHolder("worker", time.Minute), numbered("shard/%d", 10)...),
+		withLimit(hold("exports", "host-a", time.Minute, time.Minute, "host-b"), 1),
+		withLimit(object{"name": "imports", "holders": []object{}, "holding": 0, "waiting": 0, "reserved": 1,
+			"reservations": []object{{"owner": "alice: incident 12", "since": ago(time.Hour), "waitingFor": "(paused)"}}}, 0))
+	withLimit(limited[0], 2)
 	long := strings.Repeat("a-very-long-name-without-any-blanks/", 7)
 	gone := node("n3", "unreachable", 0)
 	gone["error"] = "rpc error: code = Unavailable desc = connection error: dial tcp 10.0.0.3:7373: connect: connection refused"
@@ -229,6 +238,7 @@ func TestScreens(t *testing.T) {
 		"details":    {status: healthy, semaphores: busy, ended: ended, click: `document.querySelectorAll('.toggle').forEach((b) => b.click())`},
 		"multi":      {status: healthy, semaphores: multi, click: `document.querySelectorAll('.toggle').forEach((b) => b.click())`},
 		"key":        {status: healthy, semaphores: busy, query: "?sort=left", height: 1400, click: `document.querySelector('#key summary').click()`},
+		"limits":     {status: object{"nodes": healthy["nodes"], "limitedNames": 2, "pausedNames": 1}, semaphores: limited, click: `document.querySelectorAll('.toggle').forEach((b) => b.click())`},
 		"empty":      {status: healthy},
 		"many":       {status: healthy, semaphores: many, query: "?prefix=job/", click: `document.getElementById('more').scrollIntoView()`},
 		"groups":     {status: healthy, semaphores: append(shards, busy...), click: `document.querySelector('.group .toggle').click()`},
