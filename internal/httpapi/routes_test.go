@@ -114,7 +114,7 @@ func TestInvalidRequestsNameTheField(t *testing.T) {
 		{"POST", "/v1/acquire", ``, 400, "INVALID", "", "JSON"},
 		{"POST", "/v1/acquire", `name=a`, 400, "INVALID", "", `{"name": "nightly"}`},
 		{"POST", "/v1/acquire", `{"name": "a"`, 400, "INVALID", "", "JSON"},
-		{"POST", "/v1/acquire", `{"name": "a"} {}`, 400, "INVALID", "", "extra data"},
+		{"POST", "/v1/acquire", `{"name": "a"} {}`, 400, "INVALID", "", "after top-level value"},
 		{"POST", "/v1/acquire", "{\"name\": \"\xff\"}", 400, "INVALID", "", "UTF-8"},
 		{"POST", "/v1/acquire?name=a", `{"name": "a"}`, 400, "INVALID", "name", "body"},
 		{"POST", "/v1/acquire", `{"name": "` + strings.Repeat("a", 20_000) + `"}`, 413, "INVALID", "", "16384"},
