@@ -1,4 +1,5 @@
 import io.github.semanode.*;
+import io.opentelemetry.api.GlobalOpenTelemetry;
 import io.opentelemetry.api.common.*;
 import io.opentelemetry.api.metrics.*;
 import io.opentelemetry.api.trace.*;
@@ -94,7 +95,8 @@ public final class TraceLock {
 
     /** The manual advises this executor for callAsync. */
     private static void checkAsynchronousBlock(Sema sema) throws Exception {
-        Span request = TRACER.spanBuilder("request").startSpan();
+        Tracer tracer = GlobalOpenTelemetry.getTracer("requests");
+        Span request = tracer.spanBuilder("request").startSpan();
         try (Scope scope = request.makeCurrent()) {
             Executor executor = Context.current().wrap((Executor) ForkJoinPool.commonPool());
             CompletableFuture<Span> current =
