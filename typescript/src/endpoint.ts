@@ -17,6 +17,7 @@ const DEFAULT_PORT = 7362;
 const WEB_PORTS: Record<string, number> = { http: 80, https: 443 };
 const SCHEME = /^(https?|grpcs|tls):\/\//i;
 const PORT_NAME = /(?<=^[^/]*:)https?$/i;
+const BRACKETED = /\[(.*)\]/;
 const ZONE = /%[\w.-]+(?=\])/;
 /** White space, a query, a fragment and an empty port, which URL would accept. */
 const UNSUPPORTED = /[\s?#]|:(\/|$)/;
@@ -33,8 +34,8 @@ export function parseEndpoint(text: string, tlsByDefault: boolean): Endpoint {
   const scheme = SCHEME.exec(text)?.[1]?.toLowerCase() ?? "";
   const url = toUrl(text);
   if (!url) throw invalid(text);
-  const zone = ZONE.exec(text)?.[0] ?? "";
-  const host = url.hostname.replace(/^\[|\]$/g, "") + zone;
+  // URL rewrites an IPv6 address, and a certificate's IPv4 address would not match its form of ::ffff:127.0.0.1.
+  const host = BRACKETED.exec(text)?.[1] ?? url.hostname;
   const port = url.port ? Number(url.port) : (WEB_PORTS[scheme] ?? DEFAULT_PORT);
   if (!isHost(host) || port === 0 || !PATH.test(url.pathname)) throw invalid(text);
   const tls = scheme === "" ? tlsByDefault : scheme !== "http";
