@@ -376,6 +376,11 @@ func TestIsolateDeadlineErrorNamesHolder(t *testing.T) {
 	held := func(int) (sema.Info, error) {
 		return sema.Info{Status: sema.OwnedBySomeoneElse, Owner: "worker-7"}, nil
 	}
+	// A real service waits for the context that Isolate passes to it, which ends just after the caller's.
+	awaitDeadline := func(ctx context.Context) {
+		<-ctx.Done()
+		synctest.Wait()
+	}
 	for _, tc := range []struct {
 		what  string
 		svc   func(ctx context.Context, s *script) sema.Service
@@ -388,7 +393,7 @@ func TestIsolateDeadlineErrorNamesHolder(t *testing.T) {
 				if nth == 1 {
 					return held(nth)
 				}
-				<-ctx.Done()
+				awaitDeadline(ctx)
 				return sema.Info{}, fmt.Errorf("no response: %w", ctx.Err())
 			}
 			return s
@@ -398,7 +403,7 @@ func TestIsolateDeadlineErrorNamesHolder(t *testing.T) {
 				if nth == 1 {
 					return held(nth)
 				}
-				<-ctx.Done()
+				awaitDeadline(ctx)
 				return sema.Info{}, &sema.OutcomeUnknownError{Cause: ctx.Err()}
 			}
 			return s
