@@ -26,8 +26,7 @@ func httpBalancerFollowerPaused(s *scene) {
 	all := s.cluster.Nodes()
 	target := s.cluster.Target()
 	s.cluster.HTTPBalancer().Rotate(target)
-	blocker, first := s.settleAtTarget()
-	second := s.rival(job).awaitQueued()
+	blocker, first, second := s.settleAtTarget()
 	c := s.newClient()
 	stalls := s.measureStalls()
 	holder := c.hold("held", 1, ttl)[0]

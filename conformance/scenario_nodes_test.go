@@ -73,8 +73,7 @@ func followerSlowThenPaused(s *scene) {
 // takes 0.8 s. That delays both the last sign of life and the handshake with the next node.
 func followerPausedOnSlowNetwork(s *scene) {
 	slow := proxy.Fault{Responses: proxy.Delay, Latency: 800 * time.Millisecond}
-	blocker, first := s.settleAtTarget()
-	second := s.rival(job).awaitQueued()
+	blocker, first, second := s.settleAtTarget()
 	stalls := s.measureStalls()
 	moved := s.watchForMove()
 
@@ -162,21 +161,23 @@ func (s *scene) queueAtTarget() (blocker, waiter *acquisition) {
 	return blocker, waiter
 }
 
-// settleAtTarget is like [scene.queueAtTarget], but also waits for the target's first sign of life. Until then, a client
-// that was slow to connect may rightly leave: it has used up most of its timeout, or is already connecting to the next node.
-func (s *scene) settleAtTarget() (blocker, waiter *acquisition) {
+// settleAtTarget is like [scene.queueAtTarget], but also queues a second waiter, and waits for the target's first sign of life. Until
+// then, a client that was slow to connect may rightly leave: it has used up most of its timeout, or is already connecting to the next node.
+func (s *scene) settleAtTarget() (blocker, first, second *acquisition) {
 	s.eventually(func(context.Context) error {
 		moved := s.watchForMove()
-		blocker, waiter = s.queueAtTarget()
+		blocker, first = s.queueAtTarget()
+		second = s.rival(job).awaitQueued()
 		s.sleep(probeTime)
 		if !moved() {
 			return nil
 		}
 		blocker.release()
-		waiter.release()
-		return fmt.Errorf("%s does not stay at its first endpoint", waiter.ID)
+		first.release()
+		second.release()
+		return fmt.Errorf("%s does not stay at its first endpoint", first.ID)
 	})
-	return blocker, waiter
+	return blocker, first, second
 }
 
 // fullNode: a waiter keeps its queue position while its node rejects new waiters, even if it has to reconnect.
