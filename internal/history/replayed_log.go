@@ -129,7 +129,8 @@ func replay(j Journal, l Limits) (*replayedLog, error) {
 		if reservations > 0 && e.Loaded {
 			replayed.coverage.Snapshots++
 		}
-		if worthRestoring := reservations > 0 || replayed.coverage.LimitChanges > 0; worthRestoring && e.Loaded {
+		worthRestoring := reservations > 0 || replayed.coverage.LimitChanges > 0
+		if worthRestoring && e.Loaded {
 			if machine, err = restored(machine); err != nil {
 				return nil, fmt.Errorf("the snapshot after journal entry %d: %w", e.Index, err)
 			}
