@@ -171,6 +171,37 @@ func TestWaiterLeavesAFrozenNodeInTimeAfterSlowResponses(t *testing.T) {
 	})
 }
 
+// Another response arrives while a probe is pending, so that the probe is late without a timeout. The waiter has then tried no
+// other node, and must not conclude that all nodes are slow.
+func TestWaiterLeavesAFrozenNodeInTimeAfterALateProbe(t *testing.T) {
+	forEachLeaseCase(t, 12, func(c *leaseCase) {
+		if c.endpoints == 1 {
+			return
+		}
+		requests := c.startWaiter(func(string) error { return nil })
+		node := <-requests
+		delayFor := func(delay, duration time.Duration) {
+			defer c.delayResponses(delay)()
+			time.Sleep(duration)
+		}
+		delayFor(300*time.Millisecond, 3*time.Second) // the timeout of probes grows in steps
+		delayFor(time.Second, 4*time.Second+c.upTo(2*time.Second))
+
+		var reading sync.WaitGroup
+		defer reading.Wait()
+		reading.Go(func() { _, _ = c.client.Get(c.Context(), "job") })
+		delayFor(1700*time.Millisecond, time.Millisecond)
+		delayFor(2200*time.Millisecond, 4*time.Second)
+
+		c.freeze(node)
+		select {
+		case <-requests: // it may have left before the freeze
+		case <-time.After(3 * time.Second):
+			c.Error("the waiter stayed at its frozen node for 3s")
+		}
+	})
+}
+
 func TestWaiterLeavesAFullNode(t *testing.T) {
 	forEachLeaseCase(t, 3, func(c *leaseCase) {
 		if c.endpoints == 1 {

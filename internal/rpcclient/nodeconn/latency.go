@@ -27,6 +27,7 @@ type latency struct {
 	mu         sync.Mutex
 	recent     time.Duration // the response time under the current load
 	last       time.Duration // the response time of the last probe, which is all that waiters allow for
+	abandoned  bool          // calls have left the node since its last timely probe
 	measuredAt time.Time
 	dueAt      time.Time        // when to measure again if recent is slow
 	calls      *retry.SlowCalls // may be nil
@@ -64,6 +65,9 @@ func (l *latency) observe(took time.Duration) {
 	now := time.Now()
 	l.recent = took
 	l.last = took
+	if took < retry.WaiterProbeTimeout {
+		l.abandoned = false
+	}
 	l.measuredAt = now
 	l.dueAt = now.Add(loadValidFor/3 + rand.N(loadValidFor/3))
 	if took > idleLatency && took < before/2 { // response times vary widely under load
@@ -72,6 +76,13 @@ func (l *latency) observe(took time.Duration) {
 	if !isSlow(before) {
 		l.dueAt = now // one slow response may be due to a pause, which must not delay the next failover
 	}
+}
+
+// abandon records that the pending calls have left the node because it was silent.
+func (l *latency) abandon() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.abandoned = true
 }
 
 // isSlow reports whether a response time calls for more than the minimum timeout.
@@ -107,7 +118,7 @@ func (l *latency) probeTimeout() time.Duration {
 	switch {
 	case l.waiters.Load() == 0:
 		return timeout
-	case l.lastProbe() < retry.WaiterProbeTimeout:
+	case l.lastProbe() < retry.WaiterProbeTimeout, !l.abandoned:
 		return min(timeout, retry.WaiterProbeTimeout)
 	}
 	// The waiters have found no faster node. If they kept leaving, they would never receive a grant.

@@ -20,5 +20,9 @@ func Proxied(c *Conn) <-chan struct{} { return c.proxied }
 // ProbeTimeout returns how long a probe may take at the node's distance and under the current load.
 func ProbeTimeout(c *Conn) time.Duration { return c.latency.probeTimeout() }
 
-// Remeasure makes c update [ProbeTimeout] with one probe, even if the connection is not silent.
-func Remeasure(c *Conn) { c.remeasure.Store(true) }
+// Remeasure reports that calls have left a silent stream of c. It makes c update [ProbeTimeout] with one probe, even if the
+// connection is not silent.
+func Remeasure(c *Conn) {
+	c.latency.abandon()
+	c.remeasure.Store(true)
+}
