@@ -62,7 +62,7 @@ def read(
         token = _variable("SEMANODE_AUTH_TOKEN")
     if token_file or not token:
         token = None
-    elif not callable(token):
+    elif isinstance(token, str) or not callable(token):  # some proxies of a string are callable
         token = _credentials.check_token(hide(token))()
     uses_tls = has_tls_files or any(endpoint.tls for endpoint in parsed)
     if server_name and not uses_tls:

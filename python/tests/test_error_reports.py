@@ -235,6 +235,14 @@ async def test_lazy_token_is_sent(lazy: Callable[[str], Any], from_function: boo
     assert_omits(TOKEN, raised.value)
 
 
+async def test_callable_proxy_of_a_token_is_sent() -> None:
+    token = pytest.importorskip("celery.local").Proxy(lambda: TOKEN)
+    async with ScriptedNode(error(403, "DENIED")) as node, Client(node.address, token=token) as client:
+        with pytest.raises(semanode.Denied):
+            await client.get("a")
+    assert f"Bearer {TOKEN}\r\n" in node.requests[0]["head"]
+
+
 @pytest.mark.parametrize("constructor", [Client, SemaphoreService])
 def test_constructor_errors_omit_a_lazy_token(constructor: type, lazy: Callable[[str], Any]) -> None:
     with pytest.raises(semanode.InvalidRequest) as raised:
