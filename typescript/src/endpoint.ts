@@ -19,8 +19,8 @@ const SCHEME = /^(https?|grpcs|tls):\/\//i;
 const PORT_NAME = /(?<=^[^/]*:)https?$/i;
 const BRACKETED = /\[(.*)\]/;
 const ZONE = /%[\w.-]+(?=\])/;
-/** White space, a query, a fragment and an empty port, which URL would accept. */
-const UNSUPPORTED = /[\s?#]|:(\/|$)/;
+/** White space, a query, a fragment, and an empty or zero port, which URL would accept. Node.js 20.1 drops port 0. */
+const UNSUPPORTED = /[\s?#]|:0*(\/|$)/;
 const NAME = /^[\w.-]+$/;
 /** Some resolvers read a name with this suffix as an IPv4 address. */
 const NUMERIC_SUFFIX = /(^|\.)\d+\.?$/;
@@ -37,7 +37,7 @@ export function parseEndpoint(text: string, tlsByDefault: boolean): Endpoint {
   // URL rewrites an IPv6 address, and a certificate's IPv4 address would not match its form of ::ffff:127.0.0.1.
   const host = BRACKETED.exec(text)?.[1] ?? url.hostname;
   const port = url.port ? Number(url.port) : (WEB_PORTS[scheme] ?? DEFAULT_PORT);
-  if (!isHost(host) || port === 0 || !PATH.test(url.pathname)) throw invalid(text);
+  if (!isHost(host) || !PATH.test(url.pathname)) throw invalid(text);
   const tls = scheme === "" ? tlsByDefault : scheme !== "http";
   return { host, port, tls, path: url.pathname.replace(/\/+$/, "") };
 }
