@@ -14,7 +14,7 @@ import (
 )
 
 // freeText lists the flags whose values are not normalized, because a quote can be part of a label, a lock's name or a command.
-var freeText = []string{"owner", "cluster-name", "name", "prefix", "drop-prefix", "metrics-locks", "also", "one-of", "ignore", "check"}
+var freeText = []string{"owner", "cluster-name", "name", "prefix", "drop-prefix", "metrics-locks", "check"}
 
 // normalize cleans up the value of a flag. Users write shell syntax even where no shell reads it: in
 // "docker run --env-file", unit files and YAML argument lists. So normalize removes surrounding spaces

@@ -10,9 +10,6 @@ func TestLockNamesAndCommandsKeepTheirQuotes(t *testing.T) {
 	for flag, text := range map[string]string{
 		"prefix":        `tapes/7"`,
 		"metrics-locks": `"eu"/leader=1`,
-		"also":          `tapes/7"`,
-		"one-of":        `tapes/7"`,
-		"ignore":        `tapes/7"`,
 		"check":         `psql -c 'select verify()'`,
 	} {
 		var flags pflag.FlagSet
