@@ -16,7 +16,7 @@ func (r *run) advice() (all []string) {
 	if r.passesWithoutWork {
 		all = append(all, passesWithoutWorkAdvice)
 	}
-	if len(r.report.Faults) == 0 {
+	if len(r.report.Faults) == 0 && !r.report.checkFailed() {
 		all = append(all, "no fault was injected: remove --faults none")
 	}
 	if r.grants == 0 {

@@ -28,7 +28,7 @@ func (r *run) runControl() {
 func (r *run) checkData() (err error) {
 	r.printf("running the check")
 	r.report.Check, err = r.runCheck(checkLimit)
-	if err == nil && r.report.Check.ExitCode != 0 {
+	if err == nil && r.report.checkFailed() {
 		r.noteCitedTokens(r.report.Check.Output)
 	}
 	return err
