@@ -137,7 +137,7 @@ func checkLimits(t *testing.T, conn *grpc.ClientConn) {
 }
 
 // The first limit waits until no node runs abcf784b. The commands of that release then obey a pause.
-func TestLimitsWaitForUpgrade(t *testing.T) {
+func TestRollingUpgradeDelaysFirstLimit(t *testing.T) {
 	t.Parallel()
 	oldProgram := previous.program(t)
 	c := startMixed(t, previous, nil, nil)
