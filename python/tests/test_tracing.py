@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import importlib.util
 import re
-import runpy
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -41,12 +41,14 @@ class Wrapper:
         tracers.add_span_processor(SimpleSpanProcessor(self._spans))
         meters = MeterProvider([self._reader], shutdown_on_exit=False)
 
+        spec = importlib.util.spec_from_file_location("traced", ROOT / "examples/tracing/traced.py")
+        example = importlib.util.module_from_spec(spec)
         with (
             mock.patch("opentelemetry.trace.get_tracer", tracers.get_tracer),
             mock.patch("opentelemetry.metrics.get_meter", meters.get_meter),
         ):
-            names = runpy.run_path(str(ROOT / "examples/tracing/traced.py"))
-        self.traced = names["traced_async" if is_async else "traced"]
+            spec.loader.exec_module(example)
+        self.traced = example.traced_async if is_async else example.traced
 
     async def run(self, name, work, **options):
         lock = self.fake.client().lock(name, **options)
