@@ -322,8 +322,12 @@ PROGRAM = """
 """
 
 DJANGO = """
-    import django.conf, django.core.asgi, django.urls
+    import django.conf, django.core.asgi, django.urls, logging
     from asgiref.sync import sync_to_async
+
+    # Python 3.14 logs this when asgiref cancels synchronous middleware, even if the view takes no lock.
+    SHIELD_ERROR = "CancelledError exception in shielded future"
+    logging.getLogger("asyncio").addFilter(lambda record: not record.getMessage().startswith(SHIELD_ERROR))
 
     async def view(_):
         await locked(lambda work: sync_to_async(work)())
