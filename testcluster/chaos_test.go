@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -399,6 +400,21 @@ func TestChaos(t *testing.T) {
 	}
 }
 
+// copyNumber matches the suffix of a fault's copies, such as "clone-2", which exist only to be drawn more often.
+var copyNumber = regexp.MustCompile(`-\d+$`)
+
+func TestCampaignTotalCountsCopiesOfAFaultTogether(t *testing.T) {
+	once := testcluster.Tally{Injected: 1, Proven: 1}
+	total := newChaosTotal()
+	total.add(chaosRun{}, testcluster.ChaosReport{
+		Faults: map[string]testcluster.Tally{"clone": {}, "clone-2": once, "clone-8": once, "disk-full": {}},
+	}, 0)
+	want := map[string]testcluster.Tally{"clone": {Injected: 2, Proven: 2}, "disk-full": {}}
+	if !maps.Equal(total.faults, want) {
+		t.Errorf("the faults are %v, want %v", total.faults, want)
+	}
+}
+
 // chaosTotal aggregates the reports of all runs.
 type chaosTotal struct {
 	mu             sync.Mutex
@@ -446,6 +462,7 @@ func (c *chaosTotal) add(run chaosRun, r testcluster.ChaosReport, took time.Dura
 	c.features.GrantsAtRaise += r.Features().GrantsAtRaise
 	c.violations += len(r.Violations)
 	for name, tally := range r.Faults {
+		name = copyNumber.ReplaceAllString(name, "")
 		sum := c.faults[name]
 		sum.Injected += tally.Injected
 		sum.Proven += tally.Proven
