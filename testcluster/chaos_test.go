@@ -165,7 +165,8 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 			{"limits, far", chaos{Duration: 2 * limitsRun, Gap: 15 * time.Second, Workload: limited(workload{HTTPWorkers: 1}),
 				Options: options{Nodes: 5, MinLatency: 50 * time.Millisecond, MaxLatency: 150 * time.Millisecond,
 					ElectionTimeout: 3 * time.Second}}},
-			operator("limits, reverts", time.Hour, 90*time.Second, options{ElectionTimeout: 10 * time.Second}, limited(slow)),
+			// This run may be a campaign's only one with clones and reverts, and a shorter one can skip all of either kind.
+			operator("limits, reverts", 3*time.Hour, 90*time.Second, options{ElectionTimeout: 10 * time.Second}, limited(slow)),
 			{"limits, long", chaos{Duration: 8 * time.Hour, Gap: time.Minute, Options: options{ElectionTimeout: 15 * time.Second},
 				Workload: limited(multi(slow))}},
 		},
