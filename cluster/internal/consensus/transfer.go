@@ -57,7 +57,7 @@ var (
 
 // Successors configures a leadership transfer.
 type Successors struct {
-	// Able returns the members that may take over. It is called twice, because the membership may change.
+	// Able returns the members that may take over. It is called repeatedly, because the membership may change.
 	Able func() ([]raft.Server, error)
 	// FinalEntry, if set, returns the data of the last entry that this leader writes, or nil for none. It is called
 	// when other proposals have been paused.
@@ -92,6 +92,26 @@ func (r *Raft) TransferLeadership(ctx context.Context, to Successors) (raft.Serv
 	if failpoint.On(failpoint.RaftsTransfer) {
 		return able[0], r.Await(ctx, r.LeadershipTransferToServer(able[0].ID, able[0].Address))
 	}
+	// Each successor gets its own attempt, so that proposals resume while the leader waits for a member that may be down.
+	failure := ErrNoSuccessor
+	for len(able) > 0 {
+		next, err := r.attemptTransfer(ctx, to, able)
+		switch {
+		case errors.Is(err, ErrNotTakenOver):
+			failure = err
+			able = slices.DeleteFunc(able, func(s raft.Server) bool { return s.ID == next.ID })
+		case errors.Is(err, ErrNoSuccessor):
+			return raft.Server{}, failure
+		default:
+			return next, err
+		}
+	}
+	return raft.Server{}, failure
+}
+
+// attemptTransfer asks the first candidate that is ready to take over, and returns that member. The error is
+// [ErrNotTakenOver] if this node is still the leader afterwards.
+func (r *Raft) attemptTransfer(ctx context.Context, to Successors, candidates []raft.Server) (raft.Server, error) {
 	t := &transfer{ended: make(chan struct{}), last: map[raft.ServerID]uint64{}}
 	for !r.trans.transfer.CompareAndSwap(nil, t) {
 		if other := r.trans.transfer.Load(); other != nil {
@@ -106,9 +126,9 @@ func (r *Raft) TransferLeadership(ctx context.Context, to Successors) (raft.Serv
 	defer r.trans.transfer.Store(nil)
 
 	// First, find a member that is able to take over. Entries are proposed as usual in the meantime.
-	next := r.LastIndex() + 1
+	probe := r.LastIndex() + 1
 	r.Barrier(r.electionTimeout())
-	if _, found := r.awaitReady(ctx, t, to.Abort, able, r.trans.sendTimeout(), func() uint64 { return next }); !found {
+	if _, found := r.awaitReady(ctx, t, to.Abort, candidates, r.trans.sendTimeout(), func() uint64 { return probe }); !found {
 		return raft.Server{}, ErrNoSuccessor
 	}
 
@@ -116,21 +136,20 @@ func (r *Raft) TransferLeadership(ctx context.Context, to Successors) (raft.Serv
 	settled, cancel := context.WithTimeout(ctx, r.electionTimeout()/4) // it would take longer only if this node's disk is slow
 	_ = r.Await(settled, r.proposeFinalEntry(to))                      // when this returns, all earlier proposals have completed
 	cancel()
-	if able, err = to.Able(); err != nil {
+	able, err := to.Able()
+	if err != nil {
 		return raft.Server{}, err
 	}
-	for len(able) > 0 {
-		next, found := r.awaitReady(ctx, t, to.Abort, able, r.electionTimeout(), r.LastIndex)
-		if !found {
-			break
-		}
-		to.BeforeElection()
-		if r.handOverTo(ctx, next, to.Abort) {
-			return next, nil
-		}
-		able = slices.DeleteFunc(able, func(s raft.Server) bool { return s.ID == next.ID })
+	able = slices.DeleteFunc(able, func(s raft.Server) bool { return !slices.Contains(candidates, s) })
+	next, found := r.awaitReady(ctx, t, to.Abort, able, r.electionTimeout(), r.LastIndex)
+	if !found {
+		return raft.Server{}, ErrNoSuccessor
 	}
-	return raft.Server{}, ErrNotTakenOver
+	to.BeforeElection()
+	if !r.handOverTo(ctx, next, to.Abort) {
+		return next, ErrNotTakenOver
+	}
+	return next, nil
 }
 
 // proposeFinalEntry proposes the last entry before a transfer: that of [Successors.FinalEntry], or else a barrier.
