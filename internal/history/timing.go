@@ -110,6 +110,21 @@ func (t *Timing) mayFollowPause(op *Op) bool {
 	return false
 }
 
+// followsSlowStart reports whether a call overlaps the slack after a leader needed over a second to commit its first
+// entry. The leader treats that delay as a pause.
+func (e *evidence) followsSlowStart(op *Op) bool {
+	timing := e.limits.Timing
+	for i, p := range timing.Leaders {
+		firstOfTerm := i == 0 || timing.Leaders[i-1].Term != p.Term
+		began, logged := e.log.termBegan[p.Term]
+		slow := firstOfTerm && logged && p.From-began > time.Second
+		if slow && op.End >= began && op.Start <= p.From+timing.Slack {
+			return true
+		}
+	}
+	return false
+}
+
 // expiresInTime reports each lock that blocked an acquire after it had to be available.
 func expiresInTime(e *evidence) (f finding) {
 	if e.log == nil {
@@ -134,7 +149,7 @@ func expiresInTime(e *evidence) (f finding) {
 		case op.multi(): // another of its names may have blocked it
 			continue
 		case op.Kind == Acquire && op.Outcome == OK && op.Info.Status == sema.OwnedBySomeoneElse:
-			if timing.mayFollowPause(op) {
+			if timing.mayFollowPause(op) || e.followsSlowStart(op) {
 				continue
 			}
 		case op.Kind == Wait && op.acquired() != 0 && len(op.Places) > 0 && e.stayed(op):
@@ -220,8 +235,7 @@ func respondsInTime(e *evidence) (f finding) {
 			switch took := min(op.End, p.To) - max(op.Start, p.From); {
 			case took > limit:
 				text = fmt.Sprintf("a call of %s was pending for %v; the limit is %v", op.Client, took, limit)
-			case op.Class == Other && !op.closed() && !e.overQuota(op) &&
-				op.Start > p.From+p.Limit && op.End < p.To && took < op.Patience:
+			case e.failedUnexpectedly(op) && op.Start > p.From+p.Limit && op.End < p.To && took < op.Patience:
 				text = fmt.Sprintf("a call of %s failed before its deadline", op.Client)
 			default:
 				continue
@@ -231,6 +245,21 @@ func respondsInTime(e *evidence) (f finding) {
 		}
 	}
 	return f.summarized()
+}
+
+// failedUnexpectedly reports whether the op returned an error that a healthy cluster does not explain.
+func (e *evidence) failedUnexpectedly(op *Op) bool {
+	return op.Class == Other && !op.closed() && !e.overQuota(op) && !e.lostBeforeRetry(op)
+}
+
+// lostBeforeRetry reports whether an HTTP acquire was rejected because an earlier request had been granted the lock, and
+// that lock had ended since.
+func (e *evidence) lostBeforeRetry(op *Op) bool {
+	if e.log == nil || !strings.Contains(op.Err, "ATTEMPT_FINISHED") {
+		return false
+	}
+	lost := func(token uint64) bool { return e.log.lostBy(token, op.End) }
+	return slices.ContainsFunc(e.log.grantedTo[requester{op.Name, op.Owner}], lost)
 }
 
 // needsEveryMember reports whether the op may have had to raise the feature level for the first limit. A working leader

@@ -40,6 +40,10 @@ func TestExpiresInTime(t *testing.T) {
 	abandoned := history.Journal{entry(1, 0, 0, acquire)}
 	renewed := history.Journal{abandoned[0], entry(2, 5*s, 5*s, fsm.Command{Kind: fsm.Touch, Token: 1})}
 	released := history.Journal{entry(1, 0, 0, kept), entry(2, s, s, fsm.Command{Kind: fsm.Release, Token: 1})}
+	rejectedAt := func(at time.Duration) history.History {
+		return history.History{Ops: []history.Op{{ID: 1, Client: "c1", Kind: history.Acquire, Name: "a", Owner: "next", Start: at, End: at + s,
+			Outcome: history.OK, Info: sema.Info{Status: sema.OwnedBySomeoneElse, Token: 1, Owner: "dead"}}}}
+	}
 	stable := []history.Leadership{{To: 100 * s, Term: 1}}
 	changed := func(orderly bool, term uint64) []history.Leadership { // no leader from 4 s to 7 s
 		return []history.Leadership{{To: 4 * s, Term: 1, Orderly: orderly}, {From: 7 * s, To: 100 * s, Term: term}}
@@ -62,10 +66,6 @@ func TestExpiresInTime(t *testing.T) {
 		{"shared lock", history.Journal{entry(1, 0, 0, shared)}, stable, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			rejectedAt := func(at time.Duration) history.History {
-				return history.History{Ops: []history.Op{{ID: 1, Client: "c1", Kind: history.Acquire, Name: "a", Owner: "next", Start: at, End: at + s,
-					Outcome: history.OK, Info: sema.Info{Status: sema.OwnedBySomeoneElse, Token: 1, Owner: "dead"}}}}
-			}
 			timing := history.Timing{Leaders: c.leaders, CrashLoss: s, Slack: 2 * s}
 			if c.latest == 0 {
 				expectTimely(t, rejectedAt(90*s), c.journal, timing, "")
@@ -74,6 +74,15 @@ func TestExpiresInTime(t *testing.T) {
 			expectTimely(t, rejectedAt(c.latest), c.journal, timing, "")
 			expectTimely(t, rejectedAt(c.latest+1), c.journal, timing, "expires in time")
 		})
+	}
+
+	for leads, verdict := range map[time.Duration]string{21 * s: "expires in time", 21*s + 1: ""} { // after a first entry at 20 s
+		first := history.Entry{Index: 2, Term: 2, At: 20 * s, Batch: fsm.Batch{Stamp: fsm.Stamp{Term: 2, Clock: fsm.Time(18 * s)}}}
+		journal := history.Journal{abandoned[0], first}
+		timing := history.Timing{Leaders: []history.Leadership{{To: 18 * s, Term: 1}, {From: leads, To: 100 * s, Term: 2}}, Slack: 2 * s}
+		expectTimely(t, rejectedAt(17*s), journal, timing, "expires in time")
+		expectTimely(t, rejectedAt(leads+2*s), journal, timing, verdict)
+		expectTimely(t, rejectedAt(leads+2*s+1), journal, timing, "expires in time")
 	}
 
 	wait := fsm.Command{Kind: fsm.Acquire, Owner: "next", Timeout: 10 * s, Wait: true, Attempt: sema.Attempt{Client: sema.ClientID{2}, Seq: 1}}
@@ -117,6 +126,30 @@ func TestRespondsInTime(t *testing.T) {
 			op.Outcome = cmp.Or(op.Outcome, history.OK)
 			expectTimely(t, history.History{Ops: []history.Op{op}}, nil, timing, c.verdict)
 		})
+	}
+}
+
+func TestRespondsInTimeAcceptsAFinishedAttemptOnlyAfterItsLockEnded(t *testing.T) {
+	const s = time.Second
+	entry := func(index uint64, at time.Duration, c fsm.Command) history.Entry {
+		c.Name = "a"
+		return history.Entry{Index: index, Term: 1, At: at, Batch: fsm.Batch{Stamp: fsm.Stamp{Term: 1}, Commands: []fsm.Command{c}}}
+	}
+	acquire := fsm.Command{Kind: fsm.Acquire, Owner: "o", Timeout: 10 * s, Attempt: sema.Attempt{Client: sema.ClientID{1}, Seq: 1}}
+	timing := history.Timing{Reachable: []history.Reachability{{Machine: "c1", From: s, To: 20 * s, Limit: 2 * s}}}
+	for _, c := range []struct {
+		err     string
+		forced  time.Duration
+		verdict string
+	}{
+		{"410 ATTEMPT_FINISHED", 11 * s, ""},
+		{"410 ATTEMPT_FINISHED", 11*s + 1, "responds in time"},
+		{"500 UNKNOWN", 11 * s, "responds in time"},
+	} {
+		journal := history.Journal{entry(1, 10*s, acquire), entry(2, c.forced, fsm.Command{Kind: fsm.ForceRelease, Token: 1})}
+		op := history.Op{Client: "c1", Kind: history.Acquire, Name: "a", Owner: "o", Start: 10 * s, End: 11 * s, Patience: 5 * s,
+			Outcome: history.Failed, Class: history.Other, Err: c.err}
+		expectTimely(t, history.History{Ops: []history.Op{op}}, journal, timing, c.verdict)
 	}
 }
 

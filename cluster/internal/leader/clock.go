@@ -66,7 +66,8 @@ func (c *clock) nowAndWall() (now fsm.Time, wall time.Time) {
 }
 
 // mayExpire reports whether expired locks may be reclaimed now. It returns false for pauseGrace after a
-// pause, which it can detect because watchDeadlines calls it every ClockTick.
+// pause, which it can detect because watchDeadlines calls it every ClockTick. A slow first commit of the
+// term counts as a pause too, because the leader accepts no renewals until then.
 func (c *clock) mayExpire() bool {
 	now := c.elapsed()
 	c.mu.Lock()
