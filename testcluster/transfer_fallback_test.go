@@ -1,6 +1,7 @@
 package testcluster
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"testing"
@@ -73,6 +74,26 @@ func TestLeaderServesWhileATransferWaitsForASilentSuccessor(t *testing.T) {
 		}
 		if err := <-result; !errors.Is(err, sema.ErrMembership) {
 			t.Errorf("TransferLeadership returned %v, want ErrMembership", err)
+		}
+	})
+}
+
+// The deadline passes while the request to take over is in flight. An entry for the next successor would make this one
+// lose its election.
+func TestCanceledTransferDoesNotFallBack(t *testing.T) {
+	Run(t, Options{}, func(t *testing.T, c *Cluster) {
+		leader := c.Leader()
+		c.Eventually("every node has joined the cluster", c.checkBootstrapped)
+		time.Sleep(5 * time.Second) // for the pipelines to open
+		defer c.net.Impose(&memnet.Rule{Delay: 20 * time.Millisecond, Match: func(string, string) bool { return true }})()
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		if _, err := leader.Backend().TransferLeadership(ctx, ""); err == nil {
+			t.Fatal("the transfer completed before its deadline")
+		}
+		time.Sleep(5 * time.Second)
+		if c.Leader() == leader {
+			t.Error("the successor lost its election")
 		}
 	})
 }

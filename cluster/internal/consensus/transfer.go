@@ -64,7 +64,7 @@ type Successors struct {
 	FinalEntry func() []byte
 	// BeforeElection is called before a member is asked to start an election.
 	BeforeElection func()
-	// Abort ends the attempt when it is closed.
+	// Abort ends the transfer when it is closed.
 	Abort <-chan struct{}
 }
 
@@ -94,11 +94,15 @@ func (r *Raft) TransferLeadership(ctx context.Context, to Successors) (raft.Serv
 	}
 	// Each successor gets its own attempt, so that proposals resume while the leader waits for a member that may be down.
 	failure := ErrNoSuccessor
+	probeTimeout := r.trans.sendTimeout()
 	for len(able) > 0 {
-		next, err := r.attemptTransfer(ctx, to, able)
+		next, err := r.attemptTransfer(ctx, to, able, probeTimeout)
 		switch {
+		case errors.Is(err, ErrNotTakenOver) && isCanceled(ctx, to.Abort):
+			return raft.Server{}, err // the member may be campaigning, and another entry would make it lose
 		case errors.Is(err, ErrNotTakenOver):
 			failure = err
+			probeTimeout = r.electionTimeout() // a shutdown may be waiting
 			able = slices.DeleteFunc(able, func(s raft.Server) bool { return s.ID == next.ID })
 		case errors.Is(err, ErrNoSuccessor):
 			return raft.Server{}, failure
@@ -109,9 +113,20 @@ func (r *Raft) TransferLeadership(ctx context.Context, to Successors) (raft.Serv
 	return raft.Server{}, failure
 }
 
-// attemptTransfer asks the first candidate that is ready to take over, and returns that member. The error is
-// [ErrNotTakenOver] if this node is still the leader afterwards.
-func (r *Raft) attemptTransfer(ctx context.Context, to Successors, candidates []raft.Server) (raft.Server, error) {
+// isCanceled reports whether ctx is done or abort is closed.
+func isCanceled(ctx context.Context, abort <-chan struct{}) bool {
+	select {
+	case <-abort:
+		return true
+	default:
+		return ctx.Err() != nil
+	}
+}
+
+// attemptTransfer transfers leadership to the first candidate that is ready, and returns that member. The error is
+// [ErrNoSuccessor] if no candidate becomes ready, and [ErrNotTakenOver] if the returned member did not take over.
+func (r *Raft) attemptTransfer(ctx context.Context, to Successors, candidates []raft.Server,
+	probeTimeout time.Duration) (raft.Server, error) {
 	t := &transfer{ended: make(chan struct{}), last: map[raft.ServerID]uint64{}}
 	for !r.trans.transfer.CompareAndSwap(nil, t) {
 		if other := r.trans.transfer.Load(); other != nil {
@@ -128,7 +143,7 @@ func (r *Raft) attemptTransfer(ctx context.Context, to Successors, candidates []
 	// First, find a member that is able to take over. Entries are proposed as usual in the meantime.
 	probe := r.LastIndex() + 1
 	r.Barrier(r.electionTimeout())
-	if _, found := r.awaitReady(ctx, t, to.Abort, candidates, r.trans.sendTimeout(), func() uint64 { return probe }); !found {
+	if _, found := r.awaitReady(ctx, t, to.Abort, candidates, probeTimeout, func() uint64 { return probe }); !found {
 		return raft.Server{}, ErrNoSuccessor
 	}
 
@@ -140,7 +155,9 @@ func (r *Raft) attemptTransfer(ctx context.Context, to Successors, candidates []
 	if err != nil {
 		return raft.Server{}, err
 	}
-	able = slices.DeleteFunc(able, func(s raft.Server) bool { return !slices.Contains(candidates, s) })
+	able = slices.DeleteFunc(able, func(s raft.Server) bool {
+		return !slices.ContainsFunc(candidates, func(candidate raft.Server) bool { return candidate.ID == s.ID })
+	})
 	next, found := r.awaitReady(ctx, t, to.Abort, able, r.electionTimeout(), r.LastIndex)
 	if !found {
 		return raft.Server{}, ErrNoSuccessor
