@@ -45,7 +45,8 @@ type replayedLog struct {
 	queues    map[requester]*queueHistory
 	requested map[sema.Attempt]requester // Client and Seq only
 	waiting   map[uint64]bool            // the tickets that are still queued at the end
-	termBegan map[uint64]time.Duration   // by term: when its first entry was stored
+	// slowStarts has the periods between the first two entries of a term, if the first may have been slow to commit.
+	slowStarts []Period
 	// levelAt is when each feature level was reached, or 0 if it never was.
 	levelAt [fsm.Level + 1]time.Duration
 	quotas  quotaCheck
@@ -101,16 +102,13 @@ func replay(j Journal, l Limits) (*replayedLog, error) {
 		lost: map[uint64]ending{}, released: map[uint64][]time.Duration{}, refused: map[requester]time.Duration{},
 		queues: map[requester]*queueHistory{}, requested: map[sema.Attempt]requester{}, waiting: map[uint64]bool{},
 		grantedTo: map[requester][]uint64{}, cutOff: map[uint64]time.Duration{}, quotas: newQuotaCheck(),
-		termBegan: map[uint64]time.Duration{}, logCheck: newLogCheck(cmp.Or(l.Overstay, 30*time.Second))}
+		slowStarts: slowStarts(j), logCheck: newLogCheck(cmp.Or(l.Overstay, 30*time.Second))}
 	machine := fsm.New()
 	term := uint64(0)
 	reservations := 0
 	for _, e := range j {
 		if e.Term != term && reservations > 0 {
 			replayed.coverage.Failovers++
-		}
-		if e.Term != term {
-			replayed.termBegan[e.Term] = e.At
 		}
 		term = e.Term
 		data, err := fsm.AppendBatch(nil, e.Batch)

@@ -110,19 +110,26 @@ func (t *Timing) mayFollowPause(op *Op) bool {
 	return false
 }
 
-// followsSlowStart reports whether a call overlaps the slack after a leader needed over a second to commit its first
-// entry. The leader treats that delay as a pause.
-func (e *evidence) followsSlowStart(op *Op) bool {
-	timing := e.limits.Timing
-	for i, p := range timing.Leaders {
-		firstOfTerm := i == 0 || timing.Leaders[i-1].Term != p.Term
-		began, logged := e.log.termBegan[p.Term]
-		slow := firstOfTerm && logged && p.From-began > time.Second
-		if slow && op.End >= began && op.Start <= p.From+timing.Slack {
-			return true
+// slowStarts returns the periods between the first two entries of a term that are long enough for its leader to treat
+// them as a pause. A leader writes its second entry only after the first has committed.
+func slowStarts(j Journal) (periods []Period) {
+	const longestWithoutPause = fsm.Time(1100 * time.Millisecond) // ClockTick plus pauseLimit in package leader
+	for i := 1; i < len(j); i++ {
+		first, second := j[i-1], j[i]
+		beginsTerm := i == 1 || j[i-2].Term != first.Term
+		slow := second.Batch.Stamp.Clock-first.Batch.Stamp.Clock > longestWithoutPause
+		if beginsTerm && second.Term == first.Term && slow {
+			periods = append(periods, Period{From: first.At, To: second.At})
 		}
 	}
-	return false
+	return periods
+}
+
+// followsSlowStart reports whether a call overlaps one of the [slowStarts], or the slack after it.
+func (e *evidence) followsSlowStart(op *Op) bool {
+	return slices.ContainsFunc(e.log.slowStarts, func(p Period) bool {
+		return op.End >= p.From && op.Start <= p.To+e.limits.Timing.Slack
+	})
 }
 
 // expiresInTime reports each lock that blocked an acquire after it had to be available.
@@ -252,13 +259,13 @@ func (e *evidence) failedUnexpectedly(op *Op) bool {
 	return op.Class == Other && !op.closed() && !e.overQuota(op) && !e.lostBeforeRetry(op)
 }
 
-// lostBeforeRetry reports whether an HTTP acquire was rejected because an earlier request had been granted the lock, and
-// that lock had ended since.
+// lostBeforeRetry reports whether an acquire got the HTTP code ATTEMPT_FINISHED because its lock had been granted and
+// had ended. A release by attempt does not count, because the caller was still waiting for the lock.
 func (e *evidence) lostBeforeRetry(op *Op) bool {
 	if e.log == nil || !strings.Contains(op.Err, "ATTEMPT_FINISHED") {
 		return false
 	}
-	lost := func(token uint64) bool { return e.log.lostBy(token, op.End) }
+	lost := func(token uint64) bool { return e.log.lostBy(token, op.End) && !e.log.lost[token].byAttempt }
 	return slices.ContainsFunc(e.log.grantedTo[requester{op.Name, op.Owner}], lost)
 }
 

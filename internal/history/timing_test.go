@@ -76,13 +76,16 @@ func TestExpiresInTime(t *testing.T) {
 		})
 	}
 
-	for leads, verdict := range map[time.Duration]string{21 * s: "expires in time", 21*s + 1: ""} { // after a first entry at 20 s
-		first := history.Entry{Index: 2, Term: 2, At: 20 * s, Batch: fsm.Batch{Stamp: fsm.Stamp{Term: 2, Clock: fsm.Time(18 * s)}}}
-		journal := history.Journal{abandoned[0], first}
-		timing := history.Timing{Leaders: []history.Leadership{{To: 18 * s, Term: 1}, {From: leads, To: 100 * s, Term: 2}}, Slack: 2 * s}
+	const limit = 1100 * time.Millisecond
+	for firstCommit, verdict := range map[time.Duration]string{limit: "expires in time", limit + 1: ""} {
+		inTerm2 := func(index uint64, since time.Duration) history.Entry {
+			return history.Entry{Index: index, Term: 2, At: 20*s + since, Batch: fsm.Batch{Stamp: fsm.Stamp{Term: 2, Clock: fsm.Time(18*s + since)}}}
+		}
+		journal := history.Journal{abandoned[0], inTerm2(2, 0), inTerm2(3, firstCommit)}
+		timing := history.Timing{Leaders: []history.Leadership{{To: 18 * s, Term: 1}, {From: 22 * s, To: 100 * s, Term: 2}}, Slack: 2 * s}
 		expectTimely(t, rejectedAt(17*s), journal, timing, "expires in time")
-		expectTimely(t, rejectedAt(leads+2*s), journal, timing, verdict)
-		expectTimely(t, rejectedAt(leads+2*s+1), journal, timing, "expires in time")
+		expectTimely(t, rejectedAt(22*s+firstCommit), journal, timing, verdict)
+		expectTimely(t, rejectedAt(22*s+firstCommit+1), journal, timing, "expires in time")
 	}
 
 	wait := fsm.Command{Kind: fsm.Acquire, Owner: "next", Timeout: 10 * s, Wait: true, Attempt: sema.Attempt{Client: sema.ClientID{2}, Seq: 1}}

@@ -102,7 +102,7 @@ func (r *Raft) TransferLeadership(ctx context.Context, to Successors) (raft.Serv
 			return raft.Server{}, err // the member may be campaigning, and another entry would make it lose
 		case errors.Is(err, ErrNotTakenOver):
 			failure = err
-			probeTimeout = r.electionTimeout() // a shutdown may be waiting
+			probeTimeout = r.electionTimeout() // shorter, because a shutdown may be waiting for the transfer
 			able = slices.DeleteFunc(able, func(s raft.Server) bool { return s.ID == next.ID })
 		case errors.Is(err, ErrNoSuccessor):
 			return raft.Server{}, failure
