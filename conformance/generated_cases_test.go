@@ -212,8 +212,9 @@ func (s *subject) checkTurn(blocker, waiter, rival *acquisition, lease judge.Lea
 		if lost {
 			m = m.WithStallsIn(judge.Span{From: dropped.From - lease.TTL, To: dropped.To})
 		}
-		// A waiter also misses its turn if it cannot confirm its grant.
-		return m.MustKeepPosition(waited) && m.MustKeepLock(lease, judge.Span{From: unblocked, To: waited.To})
+		// A waiter also misses its turn if it cannot receive or confirm its grant.
+		mustConfirm := m.MustKeepLock(lease, judge.Span{From: unblocked, To: waited.To})
+		return m.MustKeepPosition(waited) && m.MustReceiveGrant(lease, unblocked) && mustConfirm
 	}}
 	if lost {
 		f.violation = fmt.Errorf("the waiter for %s lost its position in %v %s", waiter.Name, waited, waiter.observations().ended.Error)

@@ -25,6 +25,8 @@ const (
 	maxFailover = 4 * time.Second
 	// maxBalancedResponseTime is the response time of a node from which a waiter that is balanced to it is not judged.
 	maxBalancedResponseTime = time.Second
+	// slowResponseTime is the response time from which a waiter may leave a node that works.
+	slowResponseTime = time.Second
 )
 
 // Lease holds the parameters of a lock.
@@ -105,6 +107,18 @@ func (m Measurements) MustKeepPosition(s Span) bool {
 	return true
 }
 
+// MustReceiveGrant reports whether a grant at the given time had to reach its waiter before the lock expired. If all nodes
+// are slow, the waiter may leave each of them once before it stays for a response.
+func (m Measurements) MustReceiveGrant(l Lease, granted time.Duration) bool {
+	isFast := func(n Node) bool { return m.waiterResponseTimeOf(n, granted) < slowResponseTime }
+	if slices.ContainsFunc(m.Nodes, isFast) {
+		return true
+	}
+	searching := time.Duration(len(m.Nodes)) * detection
+	needed := searching + m.waiterResponseTime(granted+searching)
+	return needed+m.stalled(Span{granted, granted + l.TTL})+Spare < l.TTL
+}
+
 // servesWaiter reports whether a load balancer has selected a node that works and responds quickly. At any other, a
 // waiter may need the detection time again, and a late heartbeat makes it fall back to probes, which can reach any node.
 func (m Measurements) servesWaiter(c Connection) bool {
@@ -155,14 +169,20 @@ func (m Measurements) inTransit(at time.Duration) (longest time.Duration) {
 // waiterResponseTime returns the longest response time of a request to a node without an outage.
 func (m Measurements) waiterResponseTime(sent time.Duration) (longest time.Duration) {
 	for _, n := range m.Nodes {
-		probes := n.around(Span{sent, sent})
-		if probes == nil {
-			return never
-		}
-		for _, p := range probes {
-			if !p.overlapsAny(n.Outages) {
-				longest = max(longest, m.withoutFailover(p))
-			}
+		longest = max(longest, m.waiterResponseTimeOf(n, sent))
+	}
+	return longest
+}
+
+// waiterResponseTimeOf is like waiterResponseTime for one node. It returns 0 during an outage of that node.
+func (m Measurements) waiterResponseTimeOf(n Node, sent time.Duration) (longest time.Duration) {
+	probes := n.around(Span{sent, sent})
+	if probes == nil {
+		return never
+	}
+	for _, p := range probes {
+		if !p.overlapsAny(n.Outages) {
+			longest = max(longest, m.withoutFailover(p))
 		}
 	}
 	return longest

@@ -144,6 +144,33 @@ func TestContractCoversLockAndPosition(t *testing.T) {
 	}
 }
 
+func TestGrantMayExpireOnlyIfAllNodesAreSlow(t *testing.T) {
+	granted := seconds(20)
+	for _, tc := range []struct {
+		name string
+		m    Measurements
+		ttl  float64
+		want bool
+	}{
+		{"healthy", measure(), 8, true},
+		{"all nodes respond within a second", measure(allSlow(always, 0.9)), 8, true},
+		{"two slow nodes", measure(slow(always, 3, 0, 1)), 8, true},
+		{"slow only before the grant", measure(allSlow(span(5, 19), 3)), 8, true},
+		{"slow only after the grant", measure(allSlow(span(21, 40), 3)), 8, true},
+		{"a failover", measure(outage(late, 0), failover(span(20, 23))), 8, true},
+		{"all slow, with a short TTL", measure(allSlow(always, 2)), 11.9, false},
+		{"all slow, with a long TTL", measure(allSlow(always, 2)), 12.1, true},
+		{"all slow, and then slower", measure(allSlow(always, 2), allSlow(span(22, 60), 3)), 12.1, false},
+		{"all slow, and a stall", measure(allSlow(always, 2), stall(span(22, 23))), 12.1, false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			if got := tc.m.MustReceiveGrant(Lease{TTL: seconds(tc.ttl)}, granted); got != tc.want {
+				t.Errorf("MustReceiveGrant = %v, want %v", got, tc.want)
+			}
+		})
+	}
+}
+
 func TestResponsesOfTenSecondsAreOutsideTheContract(t *testing.T) {
 	for delay, want := range map[float64]bool{9.9: true, 10: false} {
 		if got := measure(allSlow(always, delay)).MustKeepLock(Lease{TTL: 45 * time.Second}, span(1, 2)); got != want {
