@@ -85,7 +85,7 @@ func (c *caller) hedge(ctx context.Context, method string, prepare func() (rpcFu
 				t.hops = 0
 				continue
 			}
-		case <-readyAt(next):
+		case <-time.After(time.Until(next)):
 		case <-c.life.Done():
 		case <-ctx.Done():
 		}
@@ -184,15 +184,4 @@ func (ns *nodes) extraConnection(n *node) (_ *node, err error) {
 		})
 	}
 	return n.extra, nil
-}
-
-// readyAt returns a channel that is ready from the given time. It starts no timer for a time that has passed, because the race
-// detector of Go 1.26 can crash if two goroutines of a synctest bubble receive from expired timers at once.
-func readyAt(t time.Time) <-chan time.Time {
-	if wait := time.Until(t); wait > 0 {
-		return time.After(wait)
-	}
-	ready := make(chan time.Time)
-	close(ready)
-	return ready
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -18,10 +17,6 @@ import (
 // serveH2C serves HTTP/2 without TLS, as a proxy does, and returns the address.
 func serveH2C(t *testing.T, handler http.HandlerFunc) string {
 	t.Helper()
-	// Go 1.25's HTTP/2 server has a global pool of channels, and one from an earlier synctest bubble would crash it.
-	// Two collections empty every sync.Pool.
-	runtime.GC()
-	runtime.GC()
 	lis, addr, err := listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -149,7 +149,7 @@ func (h *Host) connected(other *Host) (rule *Rule, open bool) {
 // waitRoundTrip waits as long as a packet takes to the other machine and back.
 func (h *Host) waitRoundTrip(ctx context.Context, name string) error {
 	delay := h.net.delay(h.name, name, 0) + h.net.delay(name, h.name, 0)
-	if delay <= 0 { // the race detector of Go 1.26 can crash if goroutines of a bubble receive from expired timers at once
+	if delay <= 0 {
 		return context.Cause(ctx)
 	}
 	timer := time.NewTimer(delay)

@@ -3,7 +3,7 @@
 module github.com/semanode/sema/internal/redis/gatewaytest
 
 // The version that redsync requires.
-go 1.26.0
+go 1.27.5
 
 require (
 	github.com/go-redsync/redsync/v4 v4.18.1
@@ -14,7 +14,7 @@ require (
 require (
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	go.uber.org/atomic v1.12.0 // indirect
-	golang.org/x/sys v0.50.0 // indirect
+	golang.org/x/sys v0.51.0 // indirect
 )
 
 replace github.com/semanode/sema => ../../..
