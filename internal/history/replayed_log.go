@@ -45,8 +45,8 @@ type replayedLog struct {
 	queues    map[requester]*queueHistory
 	requested map[sema.Attempt]requester // Client and Seq only
 	waiting   map[uint64]bool            // the tickets that are still queued at the end
-	// slowStarts has the periods between the first two entries of a term, if the first may have been slow to commit.
-	slowStarts []Period
+	// slowStarts is the result of the function of that name.
+	slowStarts []slowStart
 	// levelAt is when each feature level was reached, or 0 if it never was.
 	levelAt [fsm.Level + 1]time.Duration
 	quotas  quotaCheck

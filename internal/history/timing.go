@@ -110,25 +110,37 @@ func (t *Timing) mayFollowPause(op *Op) bool {
 	return false
 }
 
+// slowStart is the period between the first two entries of a term.
+type slowStart struct {
+	Period
+	term uint64
+}
+
 // slowStarts returns the periods between the first two entries of a term that are long enough for its leader to treat
 // them as a pause. A leader writes its second entry only after the first has committed.
-func slowStarts(j Journal) (periods []Period) {
+func slowStarts(j Journal) (periods []slowStart) {
 	const longestWithoutPause = fsm.Time(1100 * time.Millisecond) // ClockTick plus pauseLimit in package leader
 	for i := 1; i < len(j); i++ {
 		first, second := j[i-1], j[i]
 		beginsTerm := i == 1 || j[i-2].Term != first.Term
 		slow := second.Batch.Stamp.Clock-first.Batch.Stamp.Clock > longestWithoutPause
 		if beginsTerm && second.Term == first.Term && slow {
-			periods = append(periods, Period{From: first.At, To: second.At})
+			periods = append(periods, slowStart{Period{From: first.At, To: second.At}, first.Term})
 		}
 	}
 	return periods
 }
 
-// followsSlowStart reports whether a call overlaps one of the [slowStarts], or the slack after it.
+// followsSlowStart reports whether a call overlaps one of the [slowStarts], or the slack after it. A leader that writes
+// nothing leaves the same gap in the log, so a slow start ends no later than the start of the leadership.
 func (e *evidence) followsSlowStart(op *Op) bool {
-	return slices.ContainsFunc(e.log.slowStarts, func(p Period) bool {
-		return op.End >= p.From && op.Start <= p.To+e.limits.Timing.Slack
+	timing := e.limits.Timing
+	return slices.ContainsFunc(e.log.slowStarts, func(start slowStart) bool {
+		end := start.To
+		if i := slices.IndexFunc(timing.Leaders, func(l Leadership) bool { return l.Term == start.term }); i >= 0 {
+			end = min(end, timing.Leaders[i].From)
+		}
+		return op.End >= start.From && op.Start <= end+timing.Slack
 	})
 }
 

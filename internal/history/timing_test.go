@@ -77,16 +77,20 @@ func TestExpiresInTime(t *testing.T) {
 	}
 
 	const limit = 1100 * time.Millisecond
-	for firstCommit, verdict := range map[time.Duration]string{limit: "expires in time", limit + 1: ""} {
-		inTerm2 := func(index uint64, since time.Duration) history.Entry {
-			return history.Entry{Index: index, Term: 2, At: 20*s + since, Batch: fsm.Batch{Stamp: fsm.Stamp{Term: 2, Clock: fsm.Time(18*s + since)}}}
-		}
-		journal := history.Journal{abandoned[0], inTerm2(2, 0), inTerm2(3, firstCommit)}
-		timing := history.Timing{Leaders: []history.Leadership{{To: 18 * s, Term: 1}, {From: 22 * s, To: 100 * s, Term: 2}}, Slack: 2 * s}
-		expectTimely(t, rejectedAt(17*s), journal, timing, "expires in time")
-		expectTimely(t, rejectedAt(22*s+firstCommit), journal, timing, verdict)
-		expectTimely(t, rejectedAt(22*s+firstCommit+1), journal, timing, "expires in time")
+	inTerm2 := func(index uint64, since time.Duration) history.Entry {
+		return history.Entry{Index: index, Term: 2, At: 20*s + since, Batch: fsm.Batch{Stamp: fsm.Stamp{Term: 2, Clock: fsm.Time(18*s + since)}}}
 	}
+	slowLeader := history.Timing{Leaders: []history.Leadership{{To: 18 * s, Term: 1}, {From: 22 * s, To: 100 * s, Term: 2}}, Slack: 2 * s}
+	for firstCommit, verdict := range map[time.Duration]string{limit: "expires in time", limit + 1: ""} {
+		journal := history.Journal{abandoned[0], inTerm2(2, 0), inTerm2(3, firstCommit)}
+		expectTimely(t, rejectedAt(17*s), journal, slowLeader, "expires in time")
+		expectTimely(t, rejectedAt(22*s+firstCommit), journal, slowLeader, verdict)
+		expectTimely(t, rejectedAt(22*s+firstCommit+1), journal, slowLeader, "expires in time")
+	}
+	idleAfterFirst := history.Journal{abandoned[0], inTerm2(2, 0), inTerm2(3, 60*s)}
+	expectTimely(t, rejectedAt(24*s+1), idleAfterFirst, slowLeader, "expires in time")
+	gapInMidTerm := history.Journal{abandoned[0], inTerm2(2, 0), inTerm2(3, 0), inTerm2(4, 2*s)}
+	expectTimely(t, rejectedAt(23*s), gapInMidTerm, slowLeader, "expires in time")
 
 	wait := fsm.Command{Kind: fsm.Acquire, Owner: "next", Timeout: 10 * s, Wait: true, Attempt: sema.Attempt{Client: sema.ClientID{2}, Seq: 1}}
 	for granted, verdict := range map[time.Duration]string{12 * s: "", 13 * s: "expires in time"} {
@@ -139,17 +143,20 @@ func TestRespondsInTimeAcceptsAFinishedAttemptOnlyAfterItsLockEnded(t *testing.T
 		return history.Entry{Index: index, Term: 1, At: at, Batch: fsm.Batch{Stamp: fsm.Stamp{Term: 1}, Commands: []fsm.Command{c}}}
 	}
 	acquire := fsm.Command{Kind: fsm.Acquire, Owner: "o", Timeout: 10 * s, Attempt: sema.Attempt{Client: sema.ClientID{1}, Seq: 1}}
+	force := fsm.Command{Kind: fsm.ForceRelease, Token: 1}
 	timing := history.Timing{Reachable: []history.Reachability{{Machine: "c1", From: s, To: 20 * s, Limit: 2 * s}}}
 	for _, c := range []struct {
 		err     string
-		forced  time.Duration
+		end     fsm.Command
+		at      time.Duration
 		verdict string
 	}{
-		{"410 ATTEMPT_FINISHED", 11 * s, ""},
-		{"410 ATTEMPT_FINISHED", 11*s + 1, "responds in time"},
-		{"500 UNKNOWN", 11 * s, "responds in time"},
+		{"410 ATTEMPT_FINISHED", force, 11 * s, ""},
+		{"410 ATTEMPT_FINISHED", force, 11*s + 1, "responds in time"},
+		{"410 ATTEMPT_FINISHED", fsm.Command{Kind: fsm.Release, Attempt: acquire.Attempt}, 11 * s, "responds in time"},
+		{"500 UNKNOWN", force, 11 * s, "responds in time"},
 	} {
-		journal := history.Journal{entry(1, 10*s, acquire), entry(2, c.forced, fsm.Command{Kind: fsm.ForceRelease, Token: 1})}
+		journal := history.Journal{entry(1, 10*s, acquire), entry(2, c.at, c.end)}
 		op := history.Op{Client: "c1", Kind: history.Acquire, Name: "a", Owner: "o", Start: 10 * s, End: 11 * s, Patience: 5 * s,
 			Outcome: history.Failed, Class: history.Other, Err: c.err}
 		expectTimely(t, history.History{Ops: []history.Op{op}}, journal, timing, c.verdict)
