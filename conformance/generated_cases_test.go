@@ -213,8 +213,10 @@ func (s *subject) checkTurn(blocker, waiter, rival *acquisition, lease judge.Lea
 			m = m.WithStallsIn(judge.Span{From: dropped.From - lease.TTL, To: dropped.To})
 		}
 		// A waiter also misses its turn if it cannot receive or confirm its grant.
+		leftQueueEarly := dropped.To < unblocked // a late grant does not explain that
+		mustReceive := leftQueueEarly || m.MustReceiveGrant(lease, unblocked)
 		mustConfirm := m.MustKeepLock(lease, judge.Span{From: unblocked, To: waited.To})
-		return m.MustKeepPosition(waited) && m.MustReceiveGrant(lease, unblocked) && mustConfirm
+		return m.MustKeepPosition(waited) && mustReceive && mustConfirm
 	}}
 	if lost {
 		f.violation = fmt.Errorf("the waiter for %s lost its position in %v %s", waiter.Name, waited, waiter.observations().ended.Error)

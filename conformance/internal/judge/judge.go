@@ -110,13 +110,23 @@ func (m Measurements) MustKeepPosition(s Span) bool {
 // MustReceiveGrant reports whether a grant at the given time had to reach its waiter before the lock expired. If all nodes
 // are slow, the waiter may leave each of them once before it stays for a response.
 func (m Measurements) MustReceiveGrant(l Lease, granted time.Duration) bool {
-	isFast := func(n Node) bool { return m.waiterResponseTimeOf(n, granted) < slowResponseTime }
-	if slices.ContainsFunc(m.Nodes, isFast) {
+	sent := granted // the request whose response the waiter receives
+	for range m.Nodes {
+		if m.hasFastNode(sent) {
+			break
+		}
+		sent += detection
+	}
+	if sent == granted {
 		return true
 	}
-	searching := time.Duration(len(m.Nodes)) * detection
-	needed := searching + m.waiterResponseTime(granted+searching)
-	return needed+m.stalled(Span{granted, granted + l.TTL})+Spare < l.TTL
+	arrival := sent + m.waiterResponseTime(sent) + m.stalled(Span{granted, granted + l.TTL})
+	return arrival+Spare < granted+l.TTL
+}
+
+// hasFastNode reports whether any node responded quickly to a request that was sent at the given time, or had an outage.
+func (m Measurements) hasFastNode(sent time.Duration) bool {
+	return slices.ContainsFunc(m.Nodes, func(n Node) bool { return m.waiterResponseTimeOf(n, sent) < slowResponseTime })
 }
 
 // servesWaiter reports whether a load balancer has selected a node that works and responds quickly. At any other, a

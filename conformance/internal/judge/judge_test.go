@@ -158,6 +158,8 @@ func TestGrantMayExpireOnlyIfAllNodesAreSlow(t *testing.T) {
 		{"slow only before the grant", measure(allSlow(span(5, 19), 3)), 8, true},
 		{"slow only after the grant", measure(allSlow(span(21, 40), 3)), 8, true},
 		{"a failover", measure(outage(late, 0), failover(span(20, 23))), 8, true},
+		{"slow for a moment", measure(allSlow(span(19.9, 21.3), 1.2)), 8, true},
+		{"all nodes need a second", measure(allSlow(always, 1)), 8, false},
 		{"all slow, with a short TTL", measure(allSlow(always, 2)), 11.9, false},
 		{"all slow, with a long TTL", measure(allSlow(always, 2)), 12.1, true},
 		{"all slow, and then slower", measure(allSlow(always, 2), allSlow(span(22, 60), 3)), 12.1, false},
