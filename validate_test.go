@@ -92,8 +92,7 @@ func invalid(err error) (all []*sema.InvalidError) {
 		}
 		return all
 	}
-	var one *sema.InvalidError
-	if errors.As(err, &one) {
+	if one, ok := errors.AsType[*sema.InvalidError](err); ok {
 		all = append(all, one)
 	}
 	return all

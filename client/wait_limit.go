@@ -31,8 +31,7 @@ func tryError(ctx, waiting context.Context, err error) error {
 	if !reachedLimit {
 		return err
 	}
-	var held *sema.HeldError
-	if errors.As(err, &held) {
+	if held, ok := errors.AsType[*sema.HeldError](err); ok {
 		return apierror.WithKind(sema.ErrNoLeader, held.Cause)
 	}
 	return err

@@ -25,8 +25,7 @@ func validateMetricsLocks(locks map[string]int) error {
 	}
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(locks)) {
-		var invalid *sema.InvalidError
-		if errors.As(sema.ValidateName(name), &invalid) {
+		if invalid, ok := errors.AsType[*sema.InvalidError](sema.ValidateName(name)); ok {
 			errs = append(errs, member.Invalid("metrics-locks", invalid.Value, "a name of "+invalid.Limit))
 		} else if locks[name] < 0 {
 			errs = append(errs, member.Invalid("metrics-locks", fmt.Sprintf("%s=%d", name, locks[name]), "0 or more holders"))

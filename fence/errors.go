@@ -92,8 +92,7 @@ func checkFailedError(name string, err error) error {
 }
 
 func checkResource(resource string) error {
-	var invalid *sema.InvalidError
-	if errors.As(sema.ValidateName(resource), &invalid) {
+	if invalid, ok := errors.AsType[*sema.InvalidError](sema.ValidateName(resource)); ok {
 		invalid.Field = "resource"
 		return invalid
 	}

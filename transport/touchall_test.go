@@ -176,8 +176,7 @@ func TestTouchAllRejectsInvalidRequests(t *testing.T) {
 		} {
 			_, err := node.client.TouchAll(testContext(t), tc.m)
 			field := ""
-			var invalid *sema.InvalidError
-			if errors.As(wire.ErrorFromStatus(err), &invalid) {
+			if invalid, ok := errors.AsType[*sema.InvalidError](wire.ErrorFromStatus(err)); ok {
 				field = invalid.Field
 			}
 			if status.Code(err) != tc.code || field != tc.field {

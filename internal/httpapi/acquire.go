@@ -183,8 +183,7 @@ func (req *acquireRequest) validTTL() (time.Duration, error) {
 		return sema.DefaultTimeout, &sema.InvalidError{Field: "timeout", Value: time.Duration(*req.Timeout).String(),
 			Limit: "no value, or that of ttl, for which it is another name; to limit the wait, set wait"}
 	}
-	var invalid *sema.InvalidError
-	if errors.As(sema.ValidateTimeout(ttl), &invalid) {
+	if invalid, ok := errors.AsType[*sema.InvalidError](sema.ValidateTimeout(ttl)); ok {
 		invalid.Field = field
 		return sema.DefaultTimeout, invalid
 	}

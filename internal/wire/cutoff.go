@@ -20,8 +20,7 @@ func reasonFromWire(r semav1.CutoffReason) sema.CutoffReason {
 
 // reasonOf returns the reason of the [sema.CutoffError] in err, if there is one.
 func reasonOf(err error) semav1.CutoffReason {
-	var cutoff *sema.CutoffError
-	if errors.As(err, &cutoff) {
+	if cutoff, ok := errors.AsType[*sema.CutoffError](err); ok {
 		return semav1.CutoffReason(cutoff.Reason)
 	}
 	return semav1.CutoffReason_CUTOFF_REASON_UNSPECIFIED

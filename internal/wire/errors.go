@@ -79,15 +79,13 @@ func errorDetail(code semav1.ErrorCode, err error) *semav1.ErrorDetail {
 	if errors.As(err, &notLeader) && notLeader.Leader.ID != "" {
 		detail.Leader = &semav1.Leader{Id: notLeader.Leader.ID, RaftAddr: notLeader.Leader.RaftAddr, GrpcAddr: notLeader.Leader.GRPCAddr}
 	}
-	var limit *sema.LimitError
-	if errors.As(err, &limit) {
+	if limit, ok := errors.AsType[*sema.LimitError](err); ok {
 		detail.Limit = &semav1.Limit{Of: limit.Of, Most: limit.Most}
 		if limit.RetryAfter > 0 {
 			detail.Limit.RetryAfter = durationpb.New(limit.RetryAfter)
 		}
 	}
-	var full *sema.FullError
-	if errors.As(err, &full) {
+	if full, ok := errors.AsType[*sema.FullError](err); ok {
 		detail.Full = &semav1.Full{Of: full.Of, Used: full.Used, Most: full.Most, By: full.By, Share: uint32(full.Share),
 			Advice: full.Advice}
 	}

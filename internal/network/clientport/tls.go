@@ -136,11 +136,10 @@ func isPlainHTTP(err error) bool {
 }
 
 func explainHandshakeError(err error) error {
-	var plain tls.RecordHeaderError
 	if isPlainHTTP(err) {
 		return errors.New("client sent HTTP without TLS: use https")
 	}
-	if errors.As(err, &plain) {
+	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
 		return errors.New("client did not use TLS: set --tls-ca on the client (Config.Credentials)")
 	}
 	return fmt.Errorf("TLS handshake: %w", err)

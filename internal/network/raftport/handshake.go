@@ -108,8 +108,7 @@ func (m *Mux) serverHandshake(raw *muxConn) (net.Conn, StreamKind, error) {
 		return nil, 0, err
 	}
 	conn, unlimit, err := m.tlsHandshake(raw, tls.Server)
-	var plain tls.RecordHeaderError
-	if errors.As(err, &plain) {
+	if plain, ok := errors.AsType[tls.RecordHeaderError](err); ok {
 		if string(plain.RecordHeader[:len(magic)]) != magic {
 			return nil, 0, errors.New("the peer does not use TLS")
 		}

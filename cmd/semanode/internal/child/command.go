@@ -100,12 +100,11 @@ func LookPath(name string) (path string, err error) {
 
 // startError returns the error for a program that could not be started.
 func startError(name string, err error) error {
-	var execErr *exec.Error // both types repeat the name in their text
-	if errors.As(err, &execErr) {
+	// Both types repeat the name in their text.
+	if execErr, ok := errors.AsType[*exec.Error](err); ok {
 		err = execErr.Err
 	}
-	var path *fs.PathError
-	if errors.As(err, &path) {
+	if path, ok := errors.AsType[*fs.PathError](err); ok {
 		err = path.Err
 	}
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {

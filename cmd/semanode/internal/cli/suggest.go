@@ -13,8 +13,7 @@ import (
 )
 
 func suggestion(cmd *cobra.Command, err error) string {
-	var flag *pflag.NotExistError
-	if errors.As(err, &flag) {
+	if flag, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		return flagSuggestion(cmd, flag)
 	}
 	for _, arg := range cmd.Flags().Args() {
