@@ -42,7 +42,7 @@ test("commands of any size reach another thread once and in order", { timeout: 1
   const worker = new Worker(program, { eval: true, workerData });
   t.after(() => worker.terminate());
   const writer = new CommandWriter((message) => worker.postMessage(message));
-  for (let id = 0; id < count; ) {
+  for (let id = 0; id < count;) {
     writer.write({ id, settings: settingsOf(id) });
     if (++id % 100 === 0) assert.deepEqual(await once(worker, "message"), [id]);
     else if (id % 7 === 0) await undefined;

@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 const path = (relative) => fileURLToPath(new URL(relative, import.meta.url));
 
 function compile(program) {
-  const flags = "--ignoreConfig --noEmit --strict --skipLibCheck --module nodenext --target es2022 --types node";
+  const flags = "--ignoreConfig --noEmit --strict --skipLibCheck --module nodenext --target es2025 --types node";
   const args = [path("../node_modules/typescript/lib/tsc.js"), ...flags.split(" "), path(`programs/${program}`)];
   const { status, stdout } = spawnSync(process.execPath, args, { cwd: path(".."), encoding: "utf8" });
   assert.equal(status, 0, stdout);

@@ -66,7 +66,7 @@ describe("a lock", { concurrency: true, timeout }, () => {
       assert.rejects(fetch(`http://${silent.endpoint}/get`, { signal }), NotHeldError),
       assert.rejects(sleep(longTTL, 0, { signal }), { name: "AbortError" }),
     ];
-    const derived = AbortSignal.any?.([signal]) ?? signal;
+    const derived = AbortSignal.any([signal]);
     await silent.received("get");
     await Promise.all([release(), ...calls]);
     assert.equal(derived.reason, signal.reason);
@@ -176,7 +176,7 @@ describe("a lock", { concurrency: true, timeout }, () => {
     });
     assert.ok(lock.signal.reason instanceof LockLostError);
     const expiry = async () => Number((await client.get(lock.name)).holders[0].expiresAt);
-    for (const first = await expiry(); (await expiry()) === first; ) await sleep(100, 0, { signal: t.signal });
+    for (const first = await expiry(); (await expiry()) === first;) await sleep(100, 0, { signal: t.signal });
     assert.equal(closed, false);
     cleanup.resolve();
     await closing;

@@ -8,7 +8,7 @@ import { compileFunction } from "node:vm";
 import { context, metrics, SpanStatusCode, trace } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
 import { MeterProvider, MetricReader } from "@opentelemetry/sdk-metrics";
-import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-base";
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from "@opentelemetry/sdk-trace";
 import { Client, LockHeldError, LockLostError, SemaError } from "semanode";
 import { startNode } from "semanode/testing";
 import { awaitState, longTTL, shortTTL, timeout } from "./fixtures.js";
@@ -21,7 +21,7 @@ class ManualReader extends MetricReader {
 const exporter = new InMemorySpanExporter();
 const reader = new ManualReader();
 context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
-trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }));
+trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }));
 metrics.setGlobalMeterProvider(new MeterProvider({ readers: [reader] }));
 
 // The example's imports cannot be resolved from its own directory, so this function passes them as parameters.

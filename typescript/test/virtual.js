@@ -68,7 +68,7 @@ export function inVirtualTime(body, firstSeed = 1) {
 }
 
 async function settle() {
-  for (let quiet = 0; quiet < QUIET_TURNS; ) {
+  for (let quiet = 0; quiet < QUIET_TURNS;) {
     const before = events;
     await setImmediate();
     quiet = events === before ? quiet + 1 : 0;
