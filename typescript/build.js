@@ -7,12 +7,11 @@ import { spawnSync } from "node:child_process";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { buildSync } from "esbuild";
 
-process.chdir(dirname(fileURLToPath(import.meta.url)));
+process.chdir(import.meta.dirname);
 const manifest = createRequire(import.meta.url).resolve("typescript/package.json");
-const tsc = join(dirname(manifest), "lib/tsc.js"); // early versions of Node.js 20 cannot load bin/tsc
+const tsc = join(dirname(manifest), "bin/tsc");
 
 function compile(...flags) {
   const { status } = spawnSync(process.execPath, [tsc, ...flags], { stdio: "inherit" });

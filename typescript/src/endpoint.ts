@@ -19,7 +19,7 @@ const SCHEME = /^(https?|grpcs|tls):\/\//i;
 const PORT_NAME = /(?<=^[^/]*:)https?$/i;
 const BRACKETED = /\[(.*)\]/;
 const ZONE = /%[\w.-]+(?=\])/;
-/** White space, a query, a fragment, and an empty or zero port, which URL would accept. Node.js 20.1 drops port 0. */
+/** White space, a query, a fragment, and an empty or zero port, which URL would accept. */
 const UNSUPPORTED = /[\s?#]|:0*(\/|$)/;
 const NAME = /^[\w.-]+$/;
 /** Some resolvers read a name with this suffix as an IPv4 address. */
@@ -43,14 +43,13 @@ export function parseEndpoint(text: string, tlsByDefault: boolean): Endpoint {
 }
 
 /** Returns the URL without its IPv6 zone. The scheme is one for which URL rewrites neither the host nor the port. */
-function toUrl(text: string): URL | undefined {
+function toUrl(text: string): URL | null {
   const rest = text
     .replace(PORT_NAME, (name) => String(WEB_PORTS[name.toLowerCase()]))
     .replace(SCHEME, "")
     .replace(ZONE, "")
     .replace(/^:/, "127.0.0.1:");
-  const url = `sema://${rest}`;
-  return URL.canParse(url) && !UNSUPPORTED.test(rest) ? new URL(url) : undefined;
+  return UNSUPPORTED.test(rest) ? null : URL.parse(`sema://${rest}`);
 }
 
 function isHost(host: string): boolean {

@@ -43,8 +43,8 @@ export function nextExpiry(bundle: string | undefined): number {
 
 /**
  * Marks each intermediate of a CA bundle as trusted if the bundle lacks its issuer, so that a chain need not continue to
- * a root. The option allowPartialTrustChain needs Node.js 20.18, and would also cut short the client's own chain, which
- * OpenSSL completes from the bundle.
+ * a root. The option allowPartialTrustChain would also cut short the client's own chain, which OpenSSL completes from
+ * the bundle.
  */
 function trustAnchors(bundle: string): string {
   const issuers = certificatesOf(bundle).filter((each) => !hasExpired(each));

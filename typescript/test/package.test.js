@@ -58,7 +58,7 @@ async function runProgram(file, cwd = project, signal = undefined) {
 async function compile(name, files, options) {
   for (const [file, text] of Object.entries(files)) writeFileSync(join(project, file), text);
   const compilerOptions = {
-    target: "es2022",
+    target: "es2025",
     module: "node16", // unlike nodenext, it rejects ES module declarations for a `require`
     strict: true,
     types: ["node"],
@@ -100,8 +100,7 @@ describe("the installed package", { concurrency: 4 }, () => {
     const modules = join(project, "node_modules");
     assert.deepEqual(readdirSync(modules).sort(), [".package-lock.json", "semanode"]);
     assert.deepEqual(readdirSync(join(modules, "semanode")).sort(), ["package.json", "typescript"]);
-    const packed = readdirSync(join(modules, "semanode/typescript")).filter((name) => name !== "README.md");
-    assert.deepEqual(packed, ["dist"]); // npm 9 also packs the README
+    assert.deepEqual(readdirSync(join(modules, "semanode/typescript")), ["dist"]);
     assert.equal(JSON.parse(readFileSync(join(modules, "semanode/package.json"), "utf8")).private, true);
   });
 
@@ -142,7 +141,6 @@ describe("the installed package", { concurrency: 4 }, () => {
     assert.ok(examples.length >= 5, `found only ${examples.length} examples`);
     await compile("examples", Object.fromEntries(examples.map((text, i) => [`example${i}.mts`, text])));
     for (const [i, text] of examples.entries()) {
-      if (!Symbol.asyncDispose && text.includes("await using")) continue;
       const output = await runProgram(`example${i}.mjs`, project, /SIGTERM/.exec(text)?.[0]);
       for (const [, line] of text.matchAll(/\/\/ prints: (.*)/g))
         assert.ok(output.includes(line), `${text}\n${output}`);
@@ -204,7 +202,7 @@ describe("the installed package", { concurrency: 4 }, () => {
     assert.match(await runProgram("unobserved.mjs"), /the campaign has ended/);
   });
 
-  test("supports await using and strict types in both module systems", { skip: !Symbol.asyncDispose }, async () => {
+  test("supports await using and strict types in both module systems", async () => {
     const program = withoutTopLevelAwait(`import assert from "node:assert/strict";
 import { Client } from "semanode";
 import { startNode } from "semanode/testing";
@@ -251,7 +249,7 @@ import { startNode } from "semanode/testing";
           console.log("rival:", await new Client().tryLock("renewed"));
         });`);
       const dir = join(root, format); // has no node_modules
-      const options = { bundle: true, minify: true, platform: "node", target: "node20", format, keepNames };
+      const options = { bundle: true, minify: true, platform: "node", target: "node26", format, keepNames };
       const { warnings } = await build({
         ...options,
         stdin: { contents, resolveDir: project },

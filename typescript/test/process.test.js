@@ -1,6 +1,6 @@
 // The client in the conditions of a Node.js process. Each test runs a program in test/programs.
 import assert from "node:assert/strict";
-import { after, before, describe, it, mock } from "node:test";
+import { after, before, describe, it } from "node:test";
 import { startNode } from "semanode/testing";
 import { awaitState, startProgram, timeout } from "./fixtures.js";
 
@@ -44,11 +44,7 @@ describe("a process", { concurrency: true, timeout }, () => {
   }
 
   for (const when of ["before", "after"]) {
-    it(
-      `ignores fake timers installed ${when} the import`,
-      { skip: !mock.timers },
-      (t) => start(t, "fake-timers.js", when).exited,
-    );
+    it(`ignores fake timers installed ${when} the import`, (t) => start(t, "fake-timers.js", when).exited);
   }
 
   it("exits while its client is idle, and leaves nothing behind", async (t) => {

@@ -6,7 +6,6 @@ import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import tls from "node:tls";
 import { promisify } from "node:util";
 import { DeniedError, UnauthenticatedError } from "semanode";
 import { startNode } from "semanode/testing";
@@ -65,7 +64,7 @@ describe("a client of a secured node", { concurrency: true, timeout }, () => {
     await Promise.all([...results, startProgram(t, "identity.js", ["jobs"], certificate).exited]);
   });
 
-  it("trusts the default CAs of the program", { skip: !tls.setDefaultCACertificates }, (t) => {
+  it("trusts the default CAs of the program", (t) => {
     const variables = { SEMANODE_ENDPOINTS: `https://${node.endpoints[0]}`, SEMANODE_TOKEN_FILE: tokenFile };
     return startProgram(t, "default-ca.js", [ca], variables).exited;
   });

@@ -5,7 +5,7 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, afterEach, mock, test } from "node:test";
+import { after, afterEach, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { startNode } from "semanode/testing";
 
@@ -65,7 +65,7 @@ test("the node and its clients ignore the settings of another cluster", limit, a
     .finally(node.stop);
 });
 
-test("a node starts and stops under fake timers", { ...limit, skip: !mock.timers }, async (t) => {
+test("a node starts and stops under fake timers", limit, async (t) => {
   t.mock.timers.enable();
   await (await startNode()).stop();
 });

@@ -4,6 +4,7 @@
 import { randomInt } from "node:crypto";
 import { hostname } from "node:os";
 import { getEnvironmentData, isMainThread, setEnvironmentData } from "node:worker_threads";
+import { crc32 } from "node:zlib";
 
 declare const Deno: { permissions: { querySync(permission: object): { state: string } } } | undefined;
 
@@ -48,14 +49,9 @@ export function hasEnded(other: ProcessId, self: ProcessId): boolean {
   return areNoncesKnown && other.nonce !== self.nonce;
 }
 
-/** Returns the CRC-32 (IEEE) of a name in hexadecimal. Node.js has zlib.crc32 only since 20.15. */
+/** Returns the CRC-32 (IEEE) of a name in hexadecimal. */
 export function hostChecksum(name: string): string {
-  let crc = ~0;
-  for (const byte of Buffer.from(name)) {
-    crc ^= byte;
-    for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ 0xedb88320 : crc >>> 1;
-  }
-  return (~crc >>> 0).toString(16);
+  return crc32(name).toString(16);
 }
 
 /**
