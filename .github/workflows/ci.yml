@@ -31,6 +31,9 @@ jobs:
         with:
           go-version: stable
           cache-dependency-path: "**/go.sum"
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - run: .ci/run ${{ matrix.steps }}
 
   # The steps of .ci/run need Linux. macOS runs the README's two commands, and Windows the demo and its own tests.
@@ -60,7 +63,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
       options: --privileged --init
       volumes: [/tmp]
     strategy:

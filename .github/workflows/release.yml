@@ -21,7 +21,7 @@ jobs:
     permissions:
       contents: read
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
       options: --privileged --init
       volumes: [/tmp]
     steps:
@@ -103,7 +103,7 @@ jobs:
           name: release
       - uses: actions/setup-node@v4
         with:
-          node-version: ^24.5.0 # trusted publishing needs npm 11.5.1 or later
+          node-version: 26
           registry-url: https://registry.npmjs.org
       - env:
           CHANNEL: ${{ contains(github.ref_name, '-') && 'next' || 'latest' }}

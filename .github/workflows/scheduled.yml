@@ -34,13 +34,13 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ matrix.steps == 'mutations' && 180 || 120 }}
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
       options: --privileged --init --shm-size=2g
       volumes: [/tmp]
     strategy:
       fail-fast: false
       matrix:
-        steps: [readme, go-versions, go-pins, python-versions, node-versions, java-versions, shedlock, race-full, soak,
+        steps: [readme, go-versions, go-pins, python-versions, npm-newest, java-versions, shedlock, race-full, soak,
           soak-clients, suites, failpoint, mutations, detection, alerts, proxies, data-layers, web-chaos,
           spring-chaos, bench, docker, kubernetes, release, windows]
     steps:
