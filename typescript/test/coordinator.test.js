@@ -7,7 +7,7 @@ import cron from "node-cron";
 import { Client, ClientClosedError, InvalidRequestError } from "semanode";
 import { startNode } from "semanode/testing";
 import { startCluster } from "./cluster.js";
-import { collect, eventually, longTTL, startProgram, timeout, whenAvailable } from "./fixtures.js";
+import { eventually, longTTL, startProgram, timeout, whenAvailable } from "./fixtures.js";
 import { busy, failure, hang, mockNode } from "./mock.js";
 
 const periods = process.env.SEMA_LONG ? 10 : 3;
@@ -110,7 +110,7 @@ describe("the run coordinator", { concurrency: true, timeout: 2 * timeout }, () 
     await failed;
     t.diagnostic("the task has crashed");
     await eventually(t, async () => {
-      const locks = await whenAvailable(t, () => collect(client.list("app/job:")));
+      const locks = await whenAvailable(t, () => Array.fromAsync(client.list("app/job:")));
       return locks.length > 0 && locks.every(({ holders }) => holders[0].finished);
     });
   });
@@ -118,7 +118,7 @@ describe("the run coordinator", { concurrency: true, timeout: 2 * timeout }, () 
   test("leaves nothing in the cluster after the lease", async (t) => {
     const client = await realClient(t);
     await eventually(t, () => whenAvailable(t, () => client.runCoordinator().shouldRun("job", 0.5)));
-    await eventually(t, async () => (await whenAvailable(t, () => collect(client.list()))).length === 0);
+    await eventually(t, async () => (await whenAvailable(t, () => Array.fromAsync(client.list()))).length === 0);
   });
 
   test("rejects names and leases that the cluster cannot honor", async (t) => {

@@ -114,17 +114,11 @@ export async function createDatabase(t, server) {
 
 /** A point at which one task stops until the test lets it continue. */
 export function pausePoint() {
-  const point = {};
-  let arrive;
-  point.reached = new Promise((resolve) => {
-    arrive = resolve;
-  });
-  const resumed = new Promise((resolve) => {
-    point.resume = resolve;
-  });
-  point.pause = () => {
-    arrive();
-    return resumed;
+  const arrival = Promise.withResolvers();
+  const resumption = Promise.withResolvers();
+  const pause = () => {
+    arrival.resolve();
+    return resumption.promise;
   };
-  return point;
+  return { reached: arrival.promise, resume: resumption.resolve, pause };
 }

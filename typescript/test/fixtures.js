@@ -17,12 +17,6 @@ export const shortWait = 8000;
 /** The time limit of a test. Only a failing test comes close to it. */
 export const timeout = 120_000;
 
-export async function collect(iterator) {
-  const items = [];
-  for await (const item of iterator) items.push(item);
-  return items;
-}
-
 /** Polls until `condition` is true. */
 export async function eventually(t, condition) {
   while (!(await condition())) await sleep(20, undefined, { signal: t.signal });

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { after, before, describe, it } from "node:test";
 import { LockHeldError, LockRevokedError, NotHeldError } from "semanode";
 import { startNode } from "semanode/testing";
-import { awaitState, collect, eventually, longTTL, shortTTL, timeout } from "./fixtures.js";
+import { awaitState, eventually, longTTL, shortTTL, timeout } from "./fixtures.js";
 
 describe("Client", { concurrency: true, timeout }, () => {
   let node;
@@ -37,7 +37,7 @@ describe("Client", { concurrency: true, timeout }, () => {
       await client.lock(names[i], { ttl: longTTL, also: names.slice(i + 1, i + 32) });
     }
     await client.lock("list/other", { ttl: longTTL });
-    const listed = await collect(client.list("list/ä &"));
+    const listed = await Array.fromAsync(client.list("list/ä &"));
     assert.deepEqual(
       listed.map(({ name }) => name),
       names,
@@ -61,7 +61,7 @@ describe("Client", { concurrency: true, timeout }, () => {
     const next = await client.lock("watch/b", { ttl: longTTL });
     await readUntil(() => !state.get("watch/a") && state.get("watch/b") === next.token);
 
-    const pending = collect(changes);
+    const pending = Array.fromAsync(changes);
     controller.abort();
     await assert.rejects(pending, { name: "AbortError" });
   });
@@ -136,7 +136,7 @@ describe("Client", { concurrency: true, timeout }, () => {
   it("history finds a released lock during its minimum hold time", async () => {
     await client.withLock("skipped", { atLeast: 3_600_000 }, () => {});
     const since = new Date(Date.now() + 1_800_000);
-    const [record] = await collect(client.history({ prefix: "skipped", since }));
+    const [record] = await Array.fromAsync(client.history({ prefix: "skipped", since }));
     assert.equal(record.end, "released");
     assert.ok(record.blockedUntil > since);
   });
@@ -147,7 +147,7 @@ describe("Client", { concurrency: true, timeout }, () => {
       tokens.unshift(await client.withLock("history", { owner }, (l) => l.token));
     let records;
     await eventually(t, async () => {
-      records = await collect(client.history({ prefix: "history", exact: true, pageSize: 2 }));
+      records = await Array.fromAsync(client.history({ prefix: "history", exact: true, pageSize: 2 }));
       return records.filter(({ end }) => end === "released").length === tokens.length;
     });
     assert.deepEqual(
@@ -156,8 +156,8 @@ describe("Client", { concurrency: true, timeout }, () => {
     );
     assert.ok(records[0].grantedAt instanceof Date);
     assert.equal(typeof records[0].duration, "number");
-    assert.deepEqual(await collect(client.history({ token: tokens[1] })), [records[1]]);
-    assert.deepEqual(await collect(client.history({ owner: "ben", since: new Date(1e12) })), [records[1]]);
+    assert.deepEqual(await Array.fromAsync(client.history({ token: tokens[1] })), [records[1]]);
+    assert.deepEqual(await Array.fromAsync(client.history({ owner: "ben", since: new Date(1e12) })), [records[1]]);
   });
 
   it("status returns the nodes and the leader", async () => {

@@ -13,17 +13,9 @@ const long = { ttl: longTTL };
 const forever = { wait: Number.POSITIVE_INFINITY };
 const aborted = (signal) => signal.aborted || once(signal, "abort");
 
-function deferred() {
-  const result = {};
-  result.promise = new Promise((resolve) => {
-    result.resolve = resolve;
-  });
-  return result;
-}
-
 /** Starts a withLock call, and resolves once its work runs. `result` resolves with the call's error, if any. */
 async function startWork(client, name, options, work) {
-  const started = deferred();
+  const started = Promise.withResolvers();
   const call = client.withLock(name, options, (lock) => {
     started.resolve(lock);
     return work(lock);
@@ -168,7 +160,7 @@ describe("a lock", { concurrency: true, timeout }, () => {
 
   it("is renewed while close waits for its work, and released before close resolves", async (t) => {
     const own = node.client();
-    const cleanup = deferred();
+    const cleanup = Promise.withResolvers();
     const { lock, result } = await startWork(own, "close/waits", { ttl: 2 * shortTTL }, () => cleanup.promise);
     let closed = false;
     const closing = own.close(forever).then(() => {
@@ -186,7 +178,7 @@ describe("a lock", { concurrency: true, timeout }, () => {
 
   it("stays held if its work outlasts the wait of close", async (t) => {
     const own = node.client();
-    const cleanup = deferred();
+    const cleanup = Promise.withResolvers();
     const { lock } = await startWork(own, "close/outlasts", long, () => cleanup.promise);
     await own.close({ wait: 50 });
     assert.equal(await client.tryLock(lock.name), null);

@@ -9,7 +9,6 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { build, transform } from "esbuild";
 import { startNode } from "semanode/testing";
-import { collect } from "./fixtures.js";
 
 const source = fileURLToPath(new URL("..", import.meta.url));
 const pages = ["../docs/clients/typescript.md", "../docs/guides/scheduled-jobs.md"];
@@ -47,7 +46,7 @@ async function runProgram(file, cwd = project, signal = undefined) {
   const node = await startNode();
   try {
     const output = await run(cwd, [process.execPath, file], { SEMANODE_ENDPOINTS: node.endpoints.join() }, signal);
-    if (signal) assert.deepEqual(await collect(node.client().list()), []);
+    if (signal) assert.deepEqual(await Array.fromAsync(node.client().list()), []);
     return output;
   } finally {
     await node.stop();

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { after, before, describe, it, mock } from "node:test";
 import { DeniedError } from "semanode";
 import { startNode } from "semanode/testing";
-import { binary, collect, eventually, longTTL, shortTTL, startProgram, startProxy, timeout } from "./fixtures.js";
+import { binary, eventually, longTTL, shortTTL, startProgram, startProxy, timeout } from "./fixtures.js";
 
 const numbers = (length) => Array.from({ length }, (_, i) => String(i));
 const warnings = [];
@@ -126,7 +126,7 @@ describe("spread", { concurrency: true, timeout }, () => {
 
     const restarted = fleet.start(client, numbers(4));
     await eventually(t, () => hasWarned(/^worker "restart": a worker on this host seems to have crashed/));
-    assert.equal((await collect(client.list("restart/workers/"))).length, 2);
+    assert.equal((await Array.fromAsync(client.list("restart/workers/"))).length, 2);
     await restarted.close();
     await restarted.done;
   });
@@ -139,7 +139,7 @@ describe("spread", { concurrency: true, timeout }, () => {
     });
     const warning = 'SemaWarning: worker "blocked": its event loop is blocked, which stops its shards\n';
     await eventually(t, () => output.split(warning).length > 2);
-    assert.equal((await collect(node.client().list("blocked/workers/"))).length, 1);
+    assert.equal((await Array.fromAsync(node.client().list("blocked/workers/"))).length, 1);
     child.kill("SIGKILL");
     await assert.rejects(exited, /SIGKILL/);
   });
@@ -184,7 +184,7 @@ describe("spread", { concurrency: true, timeout }, () => {
     await fleet.awaitShares([worker], [1000]);
     await worker.close();
     await worker.done;
-    await eventually(t, async () => (await collect(client.list("large/"))).length === 0);
+    await eventually(t, async () => (await Array.fromAsync(client.list("large/"))).length === 0);
     assert.equal(hasWarned(/MaxListeners/), false);
   });
 
@@ -214,7 +214,7 @@ describe("spread", { concurrency: true, timeout }, () => {
       const fromWorker = new RegExp(`^(spread|worker|shard) "${identity}`);
       assert.equal(warnings.filter((warning) => fromWorker.test(warning)).length, 1);
       const reader = clientOf("quota");
-      await eventually(t, async () => (await collect(reader.list(`${identity}/`))).length === 0);
+      await eventually(t, async () => (await Array.fromAsync(reader.list(`${identity}/`))).length === 0);
     });
   }
 });

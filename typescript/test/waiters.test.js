@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { LockLostError } from "semanode";
 import { startNode } from "semanode/testing";
-import { awaitState, collect, eventually, longTTL, shortTTL, startProxy, timeout, whenAvailable } from "./fixtures.js";
+import { awaitState, eventually, longTTL, shortTTL, startProxy, timeout, whenAvailable } from "./fixtures.js";
 
 // The tests run in sequence, because a crowd of waiters delays everything else in the process.
 describe("with a real node", { timeout: 5 * timeout }, () => {
@@ -15,7 +15,7 @@ describe("with a real node", { timeout: 5 * timeout }, () => {
   });
   after(() => node?.stop());
 
-  const list = (t, prefix) => whenAvailable(t, () => collect(rival.list(prefix)));
+  const list = (t, prefix) => whenAvailable(t, () => Array.fromAsync(rival.list(prefix)));
 
   /** Returns a client with its own connections, and the proxy that they pass through. */
   async function proxiedClient(t) {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "semanode";
-import { awaitState, collect, longTTL } from "../fixtures.js";
+import { awaitState, longTTL } from "../fixtures.js";
 
 const faults = {
   terminated: (worker) => worker.terminate(), // as Node.js does when the thread's heap is full
@@ -20,7 +20,7 @@ for (const [name, fail] of Object.entries(faults)) {
   const work = client.withLock(name, { ttl: longTTL }, ({ signal }) => sleep(longTTL, undefined, { signal }));
   await awaitState({}, client, name, 1, 0);
   const waiter = client.withLock(name, { ttl: longTTL }, () => assert.fail("the waiter got the lock"));
-  const watch = collect(client.watch(name));
+  const watch = Array.fromAsync(client.watch(name));
   await awaitState({}, client, name, 1, 1);
   fail(worker);
   await Promise.all([
