@@ -14,6 +14,10 @@
   <artifactId>worker</artifactId>
   <version>0</version>
 
+  <properties>
+    <java.version>25</java.version>
+  </properties>
+
   <dependencies>
     <dependency>
       <groupId>io.github.semanode</groupId>

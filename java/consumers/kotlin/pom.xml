@@ -10,7 +10,7 @@
 
   <properties>
     <kotlin.version>2.4.21</kotlin.version>
-    <kotlin.compiler.jvmTarget>17</kotlin.compiler.jvmTarget>
+    <kotlin.compiler.jvmTarget>25</kotlin.compiler.jvmTarget>
     <!-- A daemon would outlast the check. -->
     <kotlin.compiler.daemon>false</kotlin.compiler.daemon>
   </properties>

@@ -7,7 +7,7 @@
   <target name="check">
     <!-- The output goes to a file, because Ant truncates filtered output if the filters lag behind the program. -->
     <exec executable="${java.home}/bin/jdeps" failonerror="true" output="${jar}.missing" logError="true">
-      <arg line="-J-XX:TieredStopAtLevel=1 --multi-release 17 --missing-deps"/>
+      <arg line="-J-XX:TieredStopAtLevel=1 --multi-release 25 --missing-deps"/>
       <arg file="${jar}"/>
     </exec>
     <loadfile property="missing" srcfile="${jar}.missing">
