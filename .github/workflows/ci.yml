@@ -34,6 +34,8 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 26
+      - uses: ./.github/actions/java
+        if: matrix.steps == 'compat'
       - run: .ci/run ${{ matrix.steps }}
 
   # The steps of .ci/run need Linux. macOS runs the README's two commands, and Windows the demo and its own tests.
@@ -79,6 +81,7 @@ jobs:
         with:
           go-version: stable
           cache-dependency-path: "**/go.sum"
+      - uses: ./.github/actions/java
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

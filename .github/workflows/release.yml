@@ -33,6 +33,7 @@ jobs:
         with:
           go-version: stable
           cache: false # a release must not depend on what other workflows stored
+      - uses: ./.github/actions/java
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

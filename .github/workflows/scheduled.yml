@@ -51,6 +51,7 @@ jobs:
         with:
           go-version: stable
           cache-dependency-path: "**/go.sum"
+      - uses: ./.github/actions/java
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
