@@ -23,7 +23,7 @@
 // redis-py and redlock. On Debian, ".ci/setup redis postgres python" installs them all.
 //
 // "make bench-java" builds the Java client with Maven, and fetches Curator, Redisson and ZooKeeper. Bench
-// uses the JDK in $JAVA_HOME or $PATH. The case java-capacity needs JDK 21 or later.
+// uses the JDK in $JAVA_HOME or $PATH.
 //
 // # Other measurements
 //

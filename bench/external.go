@@ -43,7 +43,7 @@ func (b *bench) findScripts(ctx context.Context) {
 		}
 	}
 	if slices.ContainsFunc(b.cases, isJava) || b.javaLocks > 0 {
-		b.checkJavaCapacity(b.findLanguage(ctx, "Java", peer.JavaVersions()))
+		b.checkJavaCapacity(b.findLanguage(ctx, "Java", peer.JavaVersions()) != "")
 	}
 }
 

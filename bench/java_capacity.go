@@ -22,8 +22,6 @@ const (
 
 	// capacityPatience is the time for the acquires, and for granting the lock to each waiter in turn.
 	capacityPatience = 5 * time.Minute
-
-	virtualThreadsSince = 21 // version of Java
 )
 
 // javaCapacity measures one Java client that holds many locks while many virtual threads wait for one of them.
@@ -45,15 +43,13 @@ func (b *bench) javaCapacity(ctx context.Context) error {
 	return nil
 }
 
-// checkJavaCapacity drops the measurement if this machine cannot take it. versions starts like "Java 21.0.1".
-func (b *bench) checkJavaCapacity(versions string) {
-	var feature int
-	_, _ = fmt.Sscanf(versions, "Java %d", &feature) // stays 0 without Java
-	supported := feature >= virtualThreadsSince && runtime.GOOS == "linux"
+// checkJavaCapacity drops the measurement if this machine cannot take it.
+func (b *bench) checkJavaCapacity(hasJava bool) {
+	supported := hasJava && runtime.GOOS == "linux"
 	if supported || b.javaLocks == 0 {
 		return
 	}
-	reason := fmt.Sprintf("the Java client's capacity needs Linux, and JDK %d or later in JAVA_HOME or PATH", virtualThreadsSince)
+	const reason = "the Java client's capacity needs Linux, and a JDK in JAVA_HOME or PATH"
 	b.logf("skipped: %s", reason)
 	b.data.Absent = append(b.data.Absent, reason)
 	b.javaLocks = 0
