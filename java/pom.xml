@@ -21,17 +21,17 @@
     <!-- A fixed time for the entries of the jars makes them reproducible. -->
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
 
-    <grpc.version>1.85.1</grpc.version>
+    <grpc.version>1.86.0</grpc.version>
     <!-- The version that gRPC uses. Its generated code also runs on protobuf 4. -->
     <protobuf.version>3.25.9</protobuf.version>
     <!-- The version in the shaded jar. Protobuf 3 needs sun.misc.Unsafe, which the JDK is removing. -->
-    <shaded.protobuf.version>4.36.2</shaded.protobuf.version>
-    <hibernate.version>7.4.15.Final</hibernate.version>
+    <shaded.protobuf.version>4.37.1</shaded.protobuf.version>
+    <hibernate.version>7.4.18.Final</hibernate.version>
     <jspecify.version>1.0.1</jspecify.version>
     <junit.version>6.1.3</junit.version>
-    <shedlock.version>7.10.1</shedlock.version>
-    <spring.version>7.1.0</spring.version>
-    <spring-integration.version>7.2.0</spring-integration.version>
+    <shedlock.version>7.12.0</shedlock.version>
+    <spring.version>7.1.1</spring.version>
+    <spring-integration.version>7.2.1</spring-integration.version>
 
     <!-- These tests are slow, or need database servers. -->
     <excludedGroups>scheduled,databases</excludedGroups>
@@ -147,7 +147,7 @@
     <dependency>
       <groupId>io.projectreactor</groupId>
       <artifactId>reactor-core</artifactId>
-      <version>3.9.0</version>
+      <version>3.9.1</version>
       <scope>test</scope>
     </dependency>
     <!-- A transaction manager for the tests of SemaTransactions. -->
@@ -174,13 +174,13 @@
     <dependency>
       <groupId>com.mysql</groupId>
       <artifactId>mysql-connector-j</artifactId>
-      <version>9.7.0</version>
+      <version>26.10.0</version>
       <scope>test</scope>
     </dependency>
     <dependency>
       <groupId>org.mariadb.jdbc</groupId>
       <artifactId>mariadb-java-client</artifactId>
-      <version>3.5.11</version>
+      <version>4.0.0</version>
       <scope>test</scope>
     </dependency>
   </dependencies>
@@ -204,7 +204,7 @@
         <plugin>
           <groupId>com.diffplug.spotless</groupId>
           <artifactId>spotless-maven-plugin</artifactId>
-          <version>3.11.0</version>
+          <version>3.12.0</version>
           <configuration>
             <java>
               <includes>
@@ -245,14 +245,15 @@
       <plugin>
         <groupId>io.github.ascopes</groupId>
         <artifactId>protobuf-maven-plugin</artifactId>
-        <!-- Later versions need Maven 3.9. -->
-        <version>3.10.3</version>
+        <version>5.1.14</version>
         <configuration>
-          <protocVersion>${protobuf.version}</protocVersion>
+          <protoc>${protobuf.version}</protoc>
           <sourceDirectories>
             <sourceDirectory>${project.build.directory}/proto</sourceDirectory>
           </sourceDirectories>
           <outputDirectory>${generated.sources}</outputDirectory>
+          <!-- The schema has the client's options, so a program's own build must not find it in the jar. -->
+          <embedSourcesInClassOutputs>false</embedSourcesInClassOutputs>
           <!-- Otherwise it searches every dependency for schemas. -->
           <ignoreProjectDependencies>true</ignoreProjectDependencies>
           <importDependencies>
@@ -301,7 +302,7 @@
 
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.6.1</version>
+        <version>3.7.0</version>
         <configuration>
           <properties>
             <!-- The tests mostly wait, so more classes run at once than there are CPUs. -->
@@ -331,7 +332,7 @@
 
       <plugin>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
         <executions>
           <execution>
             <id>copy-shaded-protobuf</id>
@@ -500,7 +501,7 @@
       <!-- IDEs read the documentation from the sources, which both artifacts share. -->
       <plugin>
         <artifactId>maven-source-plugin</artifactId>
-        <version>3.4.0</version>
+        <version>3.5.0</version>
         <executions>
           <execution>
             <goals>
@@ -561,8 +562,7 @@
                 <path>
                   <groupId>com.google.errorprone</groupId>
                   <artifactId>error_prone_core</artifactId>
-                  <!-- Later versions need JDK 21. -->
-                  <version>2.42.0</version>
+                  <version>2.54.0</version>
                 </path>
                 <path>
                   <groupId>com.uber.nullaway</groupId>

@@ -9,7 +9,7 @@
   <version>0</version>
 
   <properties>
-    <kotlin.version>2.4.21</kotlin.version>
+    <kotlin.version>2.5.0</kotlin.version>
     <kotlin.compiler.jvmTarget>25</kotlin.compiler.jvmTarget>
     <!-- A daemon would outlast the check. -->
     <kotlin.compiler.daemon>false</kotlin.compiler.daemon>

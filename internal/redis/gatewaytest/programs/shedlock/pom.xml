@@ -21,7 +21,7 @@
     <dependency>
       <groupId>org.springframework.integration</groupId>
       <artifactId>spring-integration-redis</artifactId>
-      <version>7.1.3</version>
+      <version>7.2.1</version>
     </dependency>
     <dependency>
       <groupId>io.lettuce</groupId>
