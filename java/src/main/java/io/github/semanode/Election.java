@@ -184,7 +184,7 @@ public final class Election implements AutoCloseable {
             if (hold != null) {
                 lead(hold);
             }
-            boolean unused = Thread.interrupted(); // a status that the task has left would end the pause
+            var _ = Thread.interrupted(); // a status that the task has left would end the pause
             if (!isClosed()) {
                 NANOSECONDS.sleep(MIN_INTERVAL - (System.nanoTime() - start));
             }

@@ -69,7 +69,8 @@ record Endpoint(String host, int port, boolean tls) {
         return ip == null ? host.equalsIgnoreCase("localhost") : ip.isLoopbackAddress();
     }
 
-    /** Returns the address with the scheme http. Unlike URL, URI rejects host names with underscores. */
+    /** Returns the address with the scheme http. */
+    @SuppressWarnings("deprecation") // the replacement is URI, which rejects host names with underscores
     private static URL toUrl(String text) {
         String rest = SCHEME.matcher(withPortNumber(text)).replaceFirst("");
         if (UNSUPPORTED.matcher(rest).find()) {

@@ -97,6 +97,7 @@ final class HibernateFence {
      * Session.isDirty ignores an association without a column, although a flush would cascade along it. A flush does
      * not update its loaded state, so a difference alone does not show that a change is pending.
      */
+    @SuppressWarnings("ReferenceEquality") // a session has one instance of an entity, and equals may load a proxy
     private boolean hasChangedOneToOne(Map.Entry<Object, EntityEntry> managed) {
         EntityEntry entry = managed.getValue();
         Object[] loaded = entry.getLoadedState();

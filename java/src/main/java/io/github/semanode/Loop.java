@@ -83,7 +83,7 @@ final class Loop implements Executor {
                 ioHandler().prepareToDestroy(); // Netty leaves the sockets open if the shutdown begins during a task
             }
 
-            /** Returns false if the heap is full. The thread must stay, because closing the sockets needs memory. */
+            // Returns false if the heap is full. The thread must stay, because closing the sockets needs memory.
             private boolean tryRun() {
                 try {
                     super.run();

@@ -30,7 +30,7 @@ final class Watchdog {
     private static final int RETRY_MILLISECONDS = 500;
 
     @SuppressWarnings("UnnecessaryLambda") // its first evaluation allocates
-    private static final BiConsumer<Dependent, Boolean> HALT = (dependent, unused) -> dependent.halt();
+    private static final BiConsumer<Dependent, Boolean> HALT = (dependent, _) -> dependent.halt();
 
     private final Threads threads;
     /** A map, because iterating over a set allocates. Guarded by this until the failure, and constant after it. */
@@ -138,7 +138,7 @@ final class Watchdog {
     private boolean tryReport(Throwable failure) {
         try {
             dependents.forEach(HALT);
-            byte[] unused = new byte[REPORT_MEMORY];
+            var _ = new byte[REPORT_MEMORY];
             threads.reserve(); // the full heap may have ended these threads too
             for (Dependent dependent : dependents.keySet()) {
                 dependent.clientFailed();

@@ -59,7 +59,7 @@ final class WorkerGroup {
 
     /** Waits for one round, or until the first read after a join is due. */
     void awaitRound() throws InterruptedException {
-        boolean unused = joined.tryAcquire(ROUND, NANOSECONDS);
+        var _ = joined.tryAcquire(ROUND, NANOSECONDS);
     }
 
     Set<String> share() {

@@ -76,7 +76,7 @@ class ClosingTest extends VirtualTimeFixture {
         Background<Boolean> block = Background.run(() -> lock.run(hold -> {
             sema.session().close();
             Background.parkUntilInterrupted();
-            boolean unused = Thread.interrupted(); // the notice of the closing would end the wait
+            var _ = Thread.interrupted(); // the notice of the closing would end the wait
             sema.close();
         }));
         next(WAIT).grant();

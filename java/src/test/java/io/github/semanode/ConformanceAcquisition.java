@@ -121,7 +121,7 @@ final class ConformanceAcquisition {
     /** Waits until the next check is due, and reports whether the thread was interrupted. */
     private boolean pause() {
         try {
-            boolean unused = leave.await(checkInterval, NANOSECONDS);
+            var _ = leave.await(checkInterval, NANOSECONDS);
             return false;
         } catch (InterruptedException e) {
             return true;

@@ -80,7 +80,7 @@ final class ConformanceDriver {
                     .build();
             sema.lock("warm-up").callAsync(CompletableFuture::completedFuture, Runnable::run);
             try (Socket connection = server.accept()) {
-                int unused = connection.getInputStream().read();
+                var _ = connection.getInputStream().read();
                 sema.close();
             }
         }
@@ -140,14 +140,14 @@ final class ConformanceDriver {
     private ConformanceCandidate campaign(JsonObject command) {
         closeClientAtExit(command);
         ConformanceCandidate candidate = new ConformanceCandidate(command, "");
-        Election unused = newLock(command).campaign(candidate::lead); // closed with its client
+        var _ = newLock(command).campaign(candidate::lead); // closed with its client
         return candidate;
     }
 
     private void spread(JsonObject command) {
         closeClientAtExit(command);
         NamedLock.ShardTask task = (shard, hold) -> new ConformanceCandidate(command, shard).lead(hold);
-        ShardWorker unused = newLock(command).spread(shards(command), task); // closed with its client
+        var _ = newLock(command).spread(shards(command), task); // closed with its client
     }
 
     private void closeClientAtExit(JsonObject command) {

@@ -63,7 +63,7 @@ class ContextLoaderTest extends RealNodeFixture {
     void resultCompletesWithTheCallersLoader() {
         CompletableFuture<Boolean> work = new CompletableFuture<>();
         CompletableFuture<Boolean> result = callWith(callerLoader, () -> lock.callAsync(hold -> work, executor));
-        var unused = result.thenRun(this::recordLoader);
+        var _ = result.thenRun(this::recordLoader);
         work.complete(true);
         assertThat(Background.resultOf(seen)).isSameAs(callerLoader);
     }
@@ -71,11 +71,11 @@ class ContextLoaderTest extends RealNodeFixture {
     @Test
     void resultFailsWithTheCallersLoader() {
         CompletableFuture<Boolean> otherWork = new CompletableFuture<>();
-        var unusedHolder = lock.callAsync(hold -> otherWork, executor);
+        var _ = lock.callAsync(hold -> otherWork, executor);
         Await.until("the lock is held", () -> !sema.get(name).holders().isEmpty());
         CompletableFuture<Boolean> result =
                 callWith(callerLoader, () -> lock.callAsync(hold -> completedFuture(true), executor));
-        var unused = result.whenComplete((value, error) -> recordLoader());
+        var _ = result.whenComplete((value, error) -> recordLoader());
         sema.session().close();
         otherWork.complete(true);
         assertThat(Background.resultOf(seen)).isSameAs(callerLoader);

@@ -294,7 +294,7 @@ final class JpaFenceMappingsTest extends RealNodeFixture {
     }
 
     /** An association to a cart. {@code assignment} is the SQL that links it to the cart whose ID replaces %d. */
-    private record Mapping(String name, Function<Session, Cart> read, String assignment) {
+    record Mapping(String name, Function<Session, Cart> read, String assignment) {
         @Override
         public String toString() {
             return name;

@@ -64,7 +64,7 @@ class ManyLocksTest {
         long start = System.nanoTime();
         for (int i = 0; System.nanoTime() - start < duration.toNanos(); i++) {
             assertThat(slots.tryAcquire(Await.LIMIT.toNanos(), NANOSECONDS)).isTrue();
-            var unused = sema.lock("flood/" + i)
+            var _ = sema.lock("flood/" + i)
                     .callAsync(hold -> completedFuture(true), Runnable::run)
                     .whenComplete((result, error) -> slots.release());
         }

@@ -18,17 +18,6 @@ import org.junit.jupiter.api.io.TempDir;
 /** The client works behind nginx with the configuration from the manual. */
 class NginxTest {
     private static final Path MANUAL = Path.of("../docs/operating/proxies.md");
-    private static final String CONFIG = """
-            daemon off;
-            master_process off;
-            pid nginx.pid;
-            events {}
-            http {
-              access_log off;
-              client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
-              %s
-            }
-            """;
 
     @Test
     void waitsRenewsAndReleasesThroughNginx(@TempDir Path dir) throws Exception {
@@ -81,7 +70,17 @@ class NginxTest {
                 .replace("10.0.0.9:8081", grpcAddress)
                 .replaceAll("10\\.0\\.0\\.\\d:7362", node);
         assertThat(servers).doesNotContainPattern("(server|listen) (?!127\\.0\\.0\\.1:|\\{)");
-        return CONFIG.formatted(servers);
+        return """
+                daemon off;
+                master_process off;
+                pid nginx.pid;
+                events {}
+                http {
+                  access_log off;
+                  client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
+                  %s
+                }
+                """.formatted(servers);
     }
 
     private static boolean isInstalled() {

@@ -190,7 +190,7 @@ class RetryTest extends VirtualTimeFixture {
 
     private void rejectAcquires(int count) {
         for (int i = 0; i < count; i++) {
-            var unused = lock.waitLimit(Duration.ZERO).callAsync(hold -> completedFuture(true), Runnable::run);
+            var _ = lock.waitLimit(Duration.ZERO).callAsync(hold -> completedFuture(true), Runnable::run);
         }
         next(ACQUIRE, count).forEach(call -> call.fail(ErrorCode.OVERLOADED));
     }

@@ -118,7 +118,7 @@ class WaiterTest extends VirtualTimeFixture {
     void keysStayWithinTheWindowOfTheirClientId() {
         int waiters = 2_100;
         for (int i = 0; i < waiters; i++) {
-            var unused = lock.callAsync(hold -> completedFuture(true), Runnable::run);
+            var _ = lock.callAsync(hold -> completedFuture(true), Runnable::run);
         }
         List<FakeCall> waits = next(WAIT, waiters);
         assertThat(waits.stream().map(FakeCall::key).distinct().count()).isEqualTo(waiters);
