@@ -48,8 +48,6 @@ final class Log {
             return false;
         } catch (IllegalStateException e) {
             return true;
-        } catch (SecurityException e) {
-            return false;
         }
     }
 

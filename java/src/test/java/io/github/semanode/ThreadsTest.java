@@ -3,11 +3,8 @@ package io.github.semanode;
 import static java.util.concurrent.CompletableFuture.completedFuture;
 import static org.assertj.core.api.Assertions.assertThat;
 
-import java.lang.management.ManagementFactory;
-import java.lang.management.ThreadInfo;
 import java.util.List;
 import java.util.concurrent.FutureTask;
-import java.util.concurrent.locks.LockSupport;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
@@ -50,20 +47,6 @@ class ThreadsTest extends RealNodeFixture {
         new Thread(group, program).start();
         Background.resultOf(program);
         awaitThreadsExited();
-    }
-
-    @Test
-    void waiterParksOutsideAnyMonitor() throws Exception {
-        Hold hold = lock.acquire();
-        Background<Boolean> waiter = Background.run(() -> lock.run(Hold::check));
-        cluster.awaitWaiters(name, 1);
-        Await.until("the waiter has parked", () -> LockSupport.getBlocker(waiter.thread()) != null);
-        @SuppressWarnings("deprecation") // its replacement needs JDK 19
-        long[] ids = {waiter.thread().getId()};
-        ThreadInfo info = ManagementFactory.getThreadMXBean().getThreadInfo(ids, true, false)[0];
-        assertThat(info.getLockedMonitors()).isEmpty();
-        hold.close();
-        waiter.result();
     }
 
     private void awaitThreadsExited() {

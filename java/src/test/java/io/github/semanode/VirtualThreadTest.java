@@ -5,7 +5,6 @@ import static io.github.semanode.internal.proto.Call.RequestCase.WAIT;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import java.lang.reflect.Method;
 import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
@@ -17,10 +16,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import org.junit.jupiter.api.Nested;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.condition.EnabledForJreRange;
-import org.junit.jupiter.api.condition.JRE;
 
-@EnabledForJreRange(min = JRE.JAVA_21)
 class VirtualThreadTest {
     /** Far more than there are carrier threads, so waiters that pinned those would never all reach the queue. */
     private static final int WAITERS = 5_000;
@@ -55,7 +51,7 @@ class VirtualThreadTest {
         @Test
         void interruptOnLossClosesTheSocketInUse() throws Exception {
             SemaLock view = lock.asLock().interruptOnLoss();
-            ExecutorService threads = newVirtualThreads();
+            ExecutorService threads = Executors.newVirtualThreadPerTaskExecutor();
             try (ServerSocket server = new ServerSocket(0, 1, InetAddress.getLoopbackAddress());
                     Socket socket = new Socket(server.getInetAddress(), server.getLocalPort())) {
                 Future<Boolean> leftInterrupted = threads.submit(() -> {
@@ -72,14 +68,8 @@ class VirtualThreadTest {
         }
     }
 
-    /** The sources are compiled for JDK 17, which has no virtual threads. */
-    private static ExecutorService newVirtualThreads() throws ReflectiveOperationException {
-        Method factory = Executors.class.getMethod("newVirtualThreadPerTaskExecutor");
-        return (ExecutorService) factory.invoke(null);
-    }
-
-    private static List<Future<Long>> startWaiters(NamedLock lock) throws ReflectiveOperationException {
-        ExecutorService threads = newVirtualThreads();
+    private static List<Future<Long>> startWaiters(NamedLock lock) {
+        ExecutorService threads = Executors.newVirtualThreadPerTaskExecutor();
         List<Future<Long>> waiters = new ArrayList<>();
         for (int i = 0; i < WAITERS; i++) {
             waiters.add(threads.submit(() -> lock.call(Hold::token)));

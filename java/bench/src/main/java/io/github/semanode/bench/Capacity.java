@@ -12,18 +12,15 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 
-/** Holds many locks and queues many virtual threads, with one client of Sema. It needs JDK 21. */
+/** Holds many locks and queues many virtual threads, with one client of Sema. */
 final class Capacity {
     private final Sema sema;
-    private final ExecutorService virtualThreads;
+    private final ExecutorService virtualThreads = Executors.newVirtualThreadPerTaskExecutor();
     private final List<Hold> holds = new ArrayList<>();
     private final List<Future<?>> waiters = new ArrayList<>();
 
-    Capacity(Sema sema) throws ReflectiveOperationException {
+    Capacity(Sema sema) {
         this.sema = sema;
-        // Reflection lets the other cases compile and run on JDK 17.
-        virtualThreads = (ExecutorService)
-                Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
     }
 
     /** Acquires the locks PREFIX0, PREFIX1 and so on, all at once. */

@@ -96,7 +96,7 @@ public final class Main {
         return DONE;
     }
 
-    private Capacity capacity() throws ReflectiveOperationException {
+    private Capacity capacity() {
         if (capacity == null) {
             capacity = new Capacity(Objects.requireNonNull(sema, "this command needs the system sema"));
         }
