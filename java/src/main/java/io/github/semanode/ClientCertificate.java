@@ -21,7 +21,7 @@ final class ClientCertificate {
 
     static List<KeyManager> load(CredentialFile certFile, String certText, CredentialFile keyFile, String keyText) {
         List<X509Certificate> chain = Pem.certificates(certFile, certText);
-        X509Certificate leaf = chain.get(0);
+        X509Certificate leaf = chain.getFirst();
         try {
             Certificates.checkUsable(leaf, Certificates.Usage.CLIENT);
         } catch (CertificateException e) {

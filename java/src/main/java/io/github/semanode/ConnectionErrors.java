@@ -59,7 +59,7 @@ final class ConnectionErrors {
             return "the node does not use TLS: remove the TLS settings and https://, or enable TLS on the node";
         }
         List<Throwable> causes = causes(error);
-        Throwable root = causes.get(causes.size() - 1);
+        Throwable root = causes.getLast();
         String message =
                 Objects.requireNonNullElse(root.getMessage(), root.getClass().getName());
         if (root instanceof ConnectException && message.contains("refused")) {

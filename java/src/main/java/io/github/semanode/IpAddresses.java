@@ -1,7 +1,6 @@
 package io.github.semanode;
 
 import java.net.InetAddress;
-import java.net.UnknownHostException;
 import java.util.regex.Pattern;
 import org.jspecify.annotations.Nullable;
 
@@ -14,17 +13,16 @@ final class IpAddresses {
     private IpAddresses() {}
 
     /** Returns the address without its zone, or null if the text is not an IP address. */
-    @SuppressWarnings("AddressSelection") // a literal has only one address
     static @Nullable InetAddress parse(String text) {
         try {
             if (V4.matcher(text).matches()) {
-                return InetAddress.getByName(text);
+                return InetAddress.ofLiteral(text);
             }
             if (V6.matcher(text).matches()) {
-                return InetAddress.getByName("[" + text.replaceFirst("%.*", "") + "]"); // brackets rule out a lookup
+                return InetAddress.ofLiteral(text.replaceFirst("%.*", ""));
             }
             return null;
-        } catch (UnknownHostException malformed) {
+        } catch (IllegalArgumentException malformed) {
             return null;
         }
     }

@@ -94,7 +94,7 @@ final class Lookup implements Watchdog.Dependent {
             finish(null);
             return;
         }
-        page = new Page(infos.get(infos.size() - 1).getToken());
+        page = new Page(infos.getLast().getToken());
         page.start();
     }
 

@@ -85,7 +85,7 @@ final class MysqlFence {
             throw e.getErrorCode() == LOCK_WAIT_TIMEOUT ? lockWaitTimeout(name, e) : e;
         }
         List<Long> latest = statements.queryRow(READ_LATEST, hex(name));
-        long storedToken = latest.get(0);
+        long storedToken = latest.getFirst();
         if (storedToken > token) {
             throw new StaleTokenException(name, token, storedToken);
         }

@@ -155,7 +155,7 @@ final class Node {
                 return connection;
             }
         }
-        return connections.get(connections.size() - 1);
+        return connections.getLast();
     }
 
     @Override

@@ -44,7 +44,7 @@ final class PostgresFence {
         requireTransactionAndTable();
         for (String name : names) {
             if (statements.update(ADVANCE, name, token) != 1) {
-                long storedToken = statements.queryRow(READ_TOKEN, name).get(0);
+                long storedToken = statements.queryRow(READ_TOKEN, name).getFirst();
                 throw new StaleTokenException(name, token, storedToken);
             }
         }

@@ -37,7 +37,7 @@ final class RestartDelay {
             List<Info> members = read(Timeouts.RESPONSE); // a JVM's first connection can outlast a short TTL
             List<Info> crashed = members.stream().filter(this::hasCrashed).toList();
             if (mustWait(members, crashed)) {
-                String member = Text.quote(crashed.get(0).getOwner());
+                String member = Text.quote(crashed.getFirst().getOwner());
                 warn.accept(WARNING + ": " + member);
                 awaitExpiry(crashed);
             }

@@ -34,7 +34,7 @@ public final class SemaTransactions {
         for (Claim claim : lock.options().claims()) {
             List<ThreadHolds.Entry> earlier = holds.find(ThreadHolds.Scope.TRANSACTION, claim.name());
             if (!earlier.isEmpty()) {
-                return reuse(earlier.get(0).hold, lock);
+                return reuse(earlier.getFirst().hold, lock);
             }
         }
         Hold hold = acquire(lock);

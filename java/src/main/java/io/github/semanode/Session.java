@@ -178,7 +178,7 @@ final class Session implements Watchdog.Dependent {
     private void abandonHolders() {
         List<Renewer> remaining = List.copyOf(held);
         if (!remaining.isEmpty()) {
-            String first = Text.quote(remaining.get(0).name());
+            String first = Text.quote(remaining.getFirst().name());
             loop.warn("the client was closed with " + remaining.size() + " unreleased lock(s), such as " + first);
         }
         remaining.forEach(renewer -> renewer.end(Loss.ABANDONED));

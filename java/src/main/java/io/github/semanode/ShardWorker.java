@@ -193,11 +193,11 @@ public final class ShardWorker implements AutoCloseable {
             return;
         }
         sinceLongWait = new Stopwatch(sema.session());
-        Campaign example = late.get(0);
+        Campaign example = late.getFirst();
         List<LockState.Holder> holders = sema.get(example.lockName).holders();
         boolean isStillWaiting = example.election.waitTime() >= patience; // or this worker may be the holder
         if (isStillWaiting && !holders.isEmpty()) {
-            String holder = Text.quote(holders.get(0).owner());
+            String holder = Text.quote(holders.getFirst().owner());
             Log.warn(describe("still waiting for " + late.size() + " of its shards, such as "
                     + Text.quote(example.lockName) + ", whose holder " + holder + " has another list or hangs"));
         }

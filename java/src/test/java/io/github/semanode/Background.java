@@ -59,7 +59,7 @@ final class Background<T> {
 
     /** Blocks until the current thread is interrupted. */
     static void sleepUntilInterrupted() throws InterruptedException {
-        Thread.sleep(Await.LIMIT.toMillis());
+        Thread.sleep(Await.LIMIT);
         throw new AssertionError("the thread was not interrupted");
     }
 

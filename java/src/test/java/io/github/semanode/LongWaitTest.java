@@ -93,7 +93,7 @@ class LongWaitTest extends VirtualTimeFixture {
             waits.forEach(FakeCall::queue);
         }
         List<FakeCall> retries = next(GET, arrived(GET).size()); // of the same read, at other nodes
-        FakeCall latest = retries.isEmpty() ? groupRead : retries.get(retries.size() - 1);
+        FakeCall latest = retries.isEmpty() ? groupRead : retries.getLast();
         latest.describe(GetResponse.newBuilder());
         return next(GET);
     }

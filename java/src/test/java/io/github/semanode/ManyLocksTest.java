@@ -35,7 +35,7 @@ class ManyLocksTest {
                 if (flood) {
                     flood(sema, TTL.multipliedBy(3));
                 } else {
-                    Thread.sleep(TTL.multipliedBy(3).toMillis());
+                    Thread.sleep(TTL.multipliedBy(3));
                 }
             } finally {
                 finish.complete(true);

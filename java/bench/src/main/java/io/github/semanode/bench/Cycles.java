@@ -54,9 +54,9 @@ final class Cycles {
                 return null;
             }));
         }
-        Thread.sleep(warmup.toMillis());
+        Thread.sleep(warmup);
         Totals start = Totals.of(guards);
-        Thread.sleep(duration.toMillis());
+        Thread.sleep(duration);
         Totals end = Totals.of(guards);
         stop.set(true);
         for (Future<?> worker : workers) {

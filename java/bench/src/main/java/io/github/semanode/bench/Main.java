@@ -60,7 +60,7 @@ public final class Main {
         if (arguments.size() < 2) {
             throw new IllegalArgumentException("usage: Main {sema,zookeeper,redis} HOST:PORT...");
         }
-        Main main = connect(arguments.get(0), arguments.subList(1, arguments.size()));
+        Main main = connect(arguments.getFirst(), arguments.subList(1, arguments.size()));
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in, UTF_8));
         for (String line = input.readLine(); line != null; line = input.readLine()) {
             System.out.println(main.execute(line.split(" ", -1)));
@@ -74,8 +74,8 @@ public final class Main {
                 Sema sema = Sema.builder().endpoints(endpoints).build();
                 yield new Main(Library.sema(sema), sema);
             }
-            case "zookeeper" -> new Main(Library.curator(endpoints.get(0)), null);
-            case "redis" -> new Main(Library.redisson(endpoints.get(0)), null);
+            case "zookeeper" -> new Main(Library.curator(endpoints.getFirst()), null);
+            case "redis" -> new Main(Library.redisson(endpoints.getFirst()), null);
             default -> throw new IllegalArgumentException("unknown system " + system);
         };
     }
