@@ -191,7 +191,11 @@ final class Database implements AutoCloseable {
     }
 
     private Connection open(String path, String options) throws SQLException {
-        String withoutTls = server == Server.MYSQL ? "sslMode=DISABLED&" : "";
+        String withoutTls = switch (server) {
+            case POSTGRES -> "";
+            case MYSQL -> "sslMode=DISABLED&";
+            case MARIADB, MYSQL_WITH_MARIADB_DRIVER -> "sslMode=disable&";
+        };
         String url = "jdbc:%s://%s:%d%s?%s%s"
                 .formatted(server.driver, address.getHost(), address.getPort(), path, withoutTls, options);
         return DriverManager.getConnection(url, address.getUserInfo(), "");
