@@ -119,5 +119,5 @@ def test_metadata_is_available_without_tomllib(tmp_path: Path) -> None:
     """Python 3.10 lacks tomllib. Its pip must get the metadata, so that it can report the version in one line."""
     script = "import sys; sys.modules['tomllib'] = None; import build_backend; print(build_backend.METADATA.decode())"
     metadata = subprocess.run([sys.executable, "-c", script], cwd=PACKAGE, capture_output=True, text=True).stdout
-    assert "Name: semanode\n" in metadata and "Requires-Python: >=3.11\n" in metadata
+    assert "Name: semanode\n" in metadata and "Requires-Python: >=3.15\n" in metadata
     ast.parse((PACKAGE / "build_backend.py").read_text("utf-8"), feature_version=(3, 7))

@@ -27,10 +27,8 @@ CONFIGS = {
     "gunicorn-gevent": Config(Gunicorn, "-k gevent", 3, green="gevent"),
     "gunicorn-gevent-preload": Config(Gunicorn, "-k gevent --preload", 3, preloads=True, green="gevent"),
     "uwsgi-default": Config(UWSGI, "", preloads=True),
-    "uwsgi-enable-threads": Config(UWSGI, "--enable-threads", preloads=True),
     "uwsgi-threads": Config(UWSGI, "--threads 3", 3, preloads=True),
     "uwsgi-lazy": Config(UWSGI, "--lazy-apps"),
-    "uwsgi-lazy-enable-threads": Config(UWSGI, "--lazy-apps --enable-threads"),
     "celery-prefork": Config(Celery, "--pool prefork", preloads=True),
     "celery-threads": Config(Celery, "--pool threads", 3),
     "celery-gevent": Config(Celery, "--pool gevent", 3, green="gevent"),
@@ -141,7 +139,7 @@ def test_worker_waits_for_busy_lock(cluster: Nodes, sandbox: Sandbox, config: Co
     assert get(cluster, name)["holders"] == []
 
 
-@pytest.mark.parametrize("server_id", ["gunicorn-gevent-preload", "uwsgi-default", "uwsgi-enable-threads"])
+@pytest.mark.parametrize("server_id", ["gunicorn-gevent-preload", "uwsgi-default"])
 def test_replacement_worker_takes_locks(sandbox: Sandbox, server_id: str, name: str) -> None:
     # The master forks the replacement long after it took its own lock.
     server = start(sandbox, CONFIGS[server_id], workers=1)

@@ -227,10 +227,10 @@ class UWSGI(WSGIServer):
     shutdown_message = "graceful shutdown triggered"
 
     def _start(self) -> list[subprocess.Popen[bytes]]:
-        require(programs=["uwsgi_python3"])
+        require(modules=["pyuwsgi"])
         options = f"--master --master-fifo fifo --http-socket http.sock --processes {self.workers} --need-app"
         options += f" --reload-mercy {NEVER} --worker-reload-mercy {NEVER} --module wsgi_app {self.config.options}"
-        return [self.sandbox.start("uwsgi_python3", *options.split())]
+        return [self.sandbox.start(sys.executable, "-c", "import pyuwsgi; pyuwsgi.run()", *options.split())]
 
     def _request_shutdown(self) -> None:
         (self.sandbox.directory / "fifo").write_text("q")  # No signal shuts uWSGI down gracefully.
