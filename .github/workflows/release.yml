@@ -38,6 +38,7 @@ jobs:
         with:
           init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: micromamba create -qy -p /opt/python -c conda-forge "python=$(cat .python-version)" && ln -s /opt/python/bin/python3 /usr/local/bin
       - run: .ci/setup release
       - run: deploy/release/build "$GITHUB_REF_NAME"
       - run: deploy/release/check "$GITHUB_REF_NAME"

@@ -40,7 +40,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [readme, go-versions, go-pins, python-versions, npm-newest, java-versions, shedlock, race-full, soak,
+        steps: [readme, go-versions, go-pins, npm-newest, java-versions, shedlock, race-full, soak,
           soak-clients, suites, failpoint, mutations, detection, alerts, proxies, data-layers, web-chaos,
           spring-chaos, bench, docker, kubernetes, release, windows]
     steps:
@@ -56,5 +56,6 @@ jobs:
         with:
           init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: micromamba create -qy -p /opt/python -c conda-forge "python=$(cat .python-version)" && ln -s /opt/python/bin/python3 /usr/local/bin
       - run: .ci/setup ${{ matrix.steps }}
       - run: .ci/run ${{ matrix.steps }}
