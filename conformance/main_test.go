@@ -25,7 +25,7 @@ var builtIn = []string{"go", "isolate", "cli", "python-threads", "python-asyncio
 var (
 	driverNames   = flag.String("drivers", "", `drivers to test: "all", or a list of `+strings.Join(builtIn, ", "))
 	driverCommand = flag.String("driver-command", "", "command line of an external driver to test")
-	python        = flag.String("python", "python3", "Python interpreter, 3.11 or later")
+	python        = flag.String("python", "python3", "Python interpreter, 3.15 or later")
 	pythonPath    = flag.String("python-path", "", "directory that contains the Python package semanode (default: the wheel of -clients)")
 	clients       = flag.String("clients", "", "source tree of the clients under test (default: this tree)")
 	semanode      = flag.String("semanode", "", "semanode executable (default: built from this tree)")

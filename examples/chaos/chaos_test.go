@@ -124,7 +124,7 @@ func pythonExample(t *testing.T, script string) example {
 	t.Helper()
 	python := cmp.Or(os.Getenv("SEMA_PYTHON"), "python3")
 	if err := exec.Command(python, "-c", "import psycopg").Run(); err != nil {
-		testutil.Missing(t, "POSTGRES", "%s cannot import psycopg: %v (apt-get install python3-psycopg)", python, err)
+		testutil.Missing(t, "POSTGRES", "%s cannot import psycopg: %v (pip install 'psycopg[binary]')", python, err)
 	}
 	worker := []string{"env", "PYTHONPATH=" + abs(t, "../../python") + ":" + abs(t, "python"), python, abs(t, script)}
 	return example{worker, []string{abs(t, "check.sh")}, startPostgres(t)}

@@ -30,7 +30,7 @@ const scriptReadyLine = "the holders are ready"
 // Requirement describes what the holders of a language need.
 func (l Language) Requirement() string {
 	if l == Python {
-		return "Python 3.11 or later, as python3 or in SEMA_PYTHON"
+		return "Python 3.15 or later, as python3 or in SEMA_PYTHON"
 	}
 	return "Node.js and `npm run build` in the typescript directory"
 }
