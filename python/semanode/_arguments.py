@@ -35,7 +35,7 @@ def seconds(argument: str, value: Seconds) -> float:
     try:
         if not math.isnan(value):
             return float(value)
-    except (TypeError, OverflowError):
+    except TypeError, OverflowError:
         pass
     raise InvalidRequest(f"{argument} must be a number of seconds or a timedelta, not {value!r}")
 
@@ -55,7 +55,7 @@ def time(argument: str, value: Time | None) -> datetime | None:
             return value.astimezone(UTC)
         if isinstance(value, timedelta) and value >= timedelta():
             return datetime.now(UTC) - value
-    except (OverflowError, ValueError, OSError):
+    except OverflowError, ValueError, OSError:
         raise InvalidRequest(f"{argument} is out of range: {value}") from None
     if value is not None:
         raise InvalidRequest(f"{argument} must be a datetime, or a positive timedelta before now, not {value!r}")

@@ -181,7 +181,7 @@ class Backend(Protocol):
     async def list(self, prefix: str, after: str, line: int) -> tuple[list[Semaphore], str]:
         """Return a page of held locks and the `after` of the next page, which is "" after the last page."""
 
-    def watch(self, prefix: str, hint: bool = False) -> AsyncGenerator[Change, None]:
+    def watch(self, prefix: str, hint: bool = False) -> AsyncGenerator[Change]:
         """Yield the current state, then each change. If the watch is only a hint, its failures affect no other call."""
 
     async def history(self, query: Query, limit: int, after: str) -> History:

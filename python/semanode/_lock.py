@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 from functools import partial
 from types import FrameType
-from typing import Any, ParamSpec, Protocol, TypeVar, cast
+from typing import Any, Protocol, cast
 
 from semanode import _arguments, _decorator
 from semanode._arguments import Seconds
@@ -36,10 +36,6 @@ from semanode._runtime import _io_thread, _log
 from semanode._runtime._promise import DONE, Promise
 from semanode._runtime._results import Answer
 from semanode._runtime._timeouts import UNDO_PATIENCE
-
-F = TypeVar("F", bound=Callable[..., Any])
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -246,7 +242,7 @@ class Lock:
 
     # Blocking work.
 
-    async def to_thread(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    async def to_thread[**P, T](self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Call a function in a thread like `asyncio.to_thread`, and keep the lock until the function returns.
 
         This also keeps the other locks of the calling code. None of them is released while the function runs, even if
@@ -369,7 +365,7 @@ class Lock:
     ) -> None:
         await self._exit_async(self._entry_of_block(sys._getframe(1), _from), kind)
 
-    def __call__(self, function: F) -> F:
+    def __call__[F: Callable[..., Any]](self, function: F) -> F:
         """Decorate a function or coroutine function, so that each call holds the lock.
 
         If the function returns a coroutine, the lock is held while that runs. In an event loop, a decorated wrapper of

@@ -9,7 +9,7 @@ import gc
 import inspect
 import re
 import string
-import sys
+from annotationlib import Format
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from types import FrameType, FunctionType, ModuleType
@@ -62,7 +62,8 @@ def _checked(name: str, arguments: object) -> str:
 
 
 def _template(template: str, function: Callable[..., Any]) -> Callable[..., str]:
-    signature = _signature(function)
+    # The annotations may use names that are not defined yet.
+    signature = inspect.signature(function, annotation_format=Format.STRING)
     formatter = _Formatter(template)
     for field in _fields(template):
         if re.split(r"[.\[]", field)[0] not in signature.parameters:
@@ -75,15 +76,6 @@ def _template(template: str, function: Callable[..., Any]) -> Callable[..., str]
         return formatter.vformat(template, (), bound.arguments)
 
     return name
-
-
-def _signature(function: Callable[..., Any]) -> inspect.Signature:
-    """Return a signature without evaluating its annotations, which may use names that are not defined yet."""
-    if sys.version_info >= (3, 14):
-        from annotationlib import Format
-
-        return inspect.signature(function, annotation_format=Format.STRING)
-    return inspect.signature(function)
 
 
 def _fields(template: str) -> Iterator[str]:

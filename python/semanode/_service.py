@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, cast, overload
 
 from semanode import _arguments
 from semanode._arguments import Seconds
@@ -28,8 +28,6 @@ from semanode._model import Cutoff, HeldPart, Hold, Part, Status, Terms, blocker
 from semanode._runtime import _clock, _io_thread, _process
 from semanode._runtime._results import Answer
 from semanode._runtime._timeouts import lease_duration
-
-T = TypeVar("T")
 
 
 class SemaphoreStatusEnu(enum.Enum):
@@ -254,7 +252,7 @@ class SemaphoreService:
         return self._to_info(Outcome(Status.OWNED_BY_SOMEONE_ELSE, other)) if other else None
 
     @overload
-    async def isolate_work_async(
+    async def isolate_work_async[T](
         self,
         semaphore_name: str,
         owner: str,
@@ -268,7 +266,7 @@ class SemaphoreService:
     ) -> T: ...
 
     @overload
-    async def isolate_work_async(
+    async def isolate_work_async[T](
         self,
         semaphore_name: str,
         owner: str,

@@ -98,7 +98,7 @@ class Term:
         name = self._lock.name
         try:
             yield
-        except (SystemExit, KeyboardInterrupt, GeneratorExit):
+        except SystemExit, KeyboardInterrupt, GeneratorExit:
             raise
         except BaseException as error:
             _executor.keep_for_jobs(self._entry)  # the error is no longer visible when the term ends

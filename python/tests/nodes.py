@@ -166,7 +166,7 @@ class Nodes:
     def _reported_leader(self, id: str) -> str | None:
         try:
             nodes = self.request(id, "/v1/status")["nodes"]
-        except (OSError, KeyError, ValueError):
+        except OSError, KeyError, ValueError:
             return None
         return next((node["id"] for node in nodes if node.get("leader")), None)
 

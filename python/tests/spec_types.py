@@ -7,11 +7,10 @@ from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
-from typing import Any, Protocol, TypeVar, cast
+from typing import Any, Protocol, cast
 
 import semanode
 
-T = TypeVar("T")
 MINUTE = timedelta(minutes=1)
 
 
@@ -23,7 +22,7 @@ class SemaphoreStatusEnu(enum.Enum):
 class Isolates(Protocol):
     """The part of the interface that a program needs, for its own fakes."""
 
-    async def isolate_work_async(
+    async def isolate_work_async[T](
         self,
         semaphore_name: str,
         owner: str,
@@ -58,11 +57,11 @@ def status_of(info: semanode.SemaphoreInfo) -> SemaphoreStatusEnu:
     return info.status
 
 
-async def isolate_awaitable(service: semanode.SemaphoreService, work: Callable[[], Awaitable[T]]) -> T:
+async def isolate_awaitable[T](service: semanode.SemaphoreService, work: Callable[[], Awaitable[T]]) -> T:
     return await service.isolate_work_async("name", "owner", MINUTE, work)
 
 
-async def isolate_coroutine(service: semanode.SemaphoreService, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+async def isolate_coroutine[T](service: semanode.SemaphoreService, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
     return await service.isolate_work_async("name", "owner", MINUTE, work)
 
 

@@ -630,7 +630,7 @@ async def test_to_thread_cleans_up_after_lock_lost(grouped):
             if grouped:
                 group.create_task(poll_check(lock))
         lock.check()
-    except (semanode.LockLost, ExceptionGroup):
+    except semanode.LockLost, ExceptionGroup:
         assert await lock.to_thread(int) == 0
     try:
         raise semanode.StaleToken("stale", token=1, stored_token=2)

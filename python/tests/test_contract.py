@@ -8,7 +8,7 @@ import uuid
 from collections.abc import AsyncIterator, Callable, Coroutine
 from dataclasses import replace
 from datetime import datetime, timedelta
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -18,8 +18,6 @@ from semanode._errors import InvalidRequest, NotHeld, RenewalRejected
 from semanode._fake._memory import Memory
 from semanode._model import EndedHold, Part, Semaphore, Status, Terms
 from semanode._transport._cluster import Cluster
-
-T = TypeVar("T")
 
 SHORT, LONG = timedelta(milliseconds=100), timedelta(hours=1)
 LOCK, READER = Terms(), Terms(shared=True)
@@ -68,7 +66,7 @@ def token_of(outcome: Outcome) -> int:
     return outcome.hold.token
 
 
-async def until(what: str, poll: Callable[[], Coroutine[Any, Any, T]], condition: Callable[[T], bool]) -> T:
+async def until[T](what: str, poll: Callable[[], Coroutine[Any, Any, T]], condition: Callable[[T], bool]) -> T:
     """Poll until the result satisfies the condition, and return that result."""
     for _ in range(1000):
         if condition(seen := await poll()):

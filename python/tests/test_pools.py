@@ -149,7 +149,7 @@ async def test_head_takes_a_released_member_before_its_next_poll(permits: int) -
 async def test_head_polls_if_its_watch_is_useless(fault: str) -> None:
     rigs, prefixes = Rigs(4), []
 
-    async def watch(prefix: str, hint: bool) -> AsyncGenerator[semanode.Change, None]:
+    async def watch(prefix: str, hint: bool) -> AsyncGenerator[semanode.Change]:
         prefixes.append(prefix)
         if fault == "denied":
             raise semanode.Denied("no read permission")

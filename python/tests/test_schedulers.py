@@ -56,7 +56,7 @@ def expire(client: Client, prefix: str, granted: dict[int, int], now: int) -> bo
             for hold in semaphore.holders:
                 if granted.setdefault(hold.token, now) + hold.terms.at_least.total_seconds() <= now + STEP:
                     client.force_release(semaphore.name, hold.token).result()
-    except (NotHeld, OutcomeUnknown, Unavailable):
+    except NotHeld, OutcomeUnknown, Unavailable:
         return False
     return True
 

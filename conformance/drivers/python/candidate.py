@@ -45,7 +45,7 @@ class Candidate:
             asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, election.close)
             await election.wait_async()
 
-    def _campaign(self, lead: Callable[[semanode.Lock], object]) -> "semanode.Election":
+    def _campaign(self, lead: Callable[[semanode.Lock], object]) -> semanode.Election:
         return self._client.campaign(self._command["name"], lead, **self._options)
 
     def _lead(self, lock: semanode.Lock) -> None:

@@ -73,7 +73,7 @@ class Acquisition:
     def _check_fails(self) -> bool:
         try:
             self.lock.check()
-        except (semanode.LockLost, semanode.NotHeld):
+        except semanode.LockLost, semanode.NotHeld:
             return True
         return False
 

@@ -38,7 +38,7 @@ class ShardWorker:
             asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, worker.close)
             await worker.wait_async()
 
-    def _spread(self, work: Callable[[str, semanode.Lock], object]) -> "semanode.ShardWorker":
+    def _spread(self, work: Callable[[str, semanode.Lock], object]) -> semanode.ShardWorker:
         command = self._command
         ttl = seconds(command["ttl"])
         return self._client.spread(

@@ -18,9 +18,7 @@ from collections.abc import Callable, Collection
 from contextlib import suppress
 from functools import partial
 from types import FrameType, MethodType
-from typing import Any, TypeVar, cast
-
-T = TypeVar("T")
+from typing import Any, cast
 
 _WITH_INSTRUCTIONS = ("BEFORE_WITH", "BEFORE_ASYNC_WITH", "LOAD_SPECIAL")
 _with_opcodes = {dis.opmap[name] for name in _WITH_INSTRUCTIONS if name in dis.opmap}
@@ -44,7 +42,7 @@ class Statement:
         self.outer: Collection[object] = ()
         """The entries that the statement must not end instead of its own, once `release` has ended that."""
 
-    def watch(self, kept: T) -> T:
+    def watch[T](self, kept: T) -> T:
         """Treat the end of an object as the end of the statement."""
         ended = self._ended
         # A second pending signal would interrupt the first callback.
@@ -60,7 +58,7 @@ class Statement:
         self.recover = None
         self._references = ()
 
-    def call_async_exit(self, function: Callable[..., T], *error: object) -> T:
+    def call_async_exit[T](self, function: Callable[..., T], *error: object) -> T:
         """Call `__aexit__`. From then on, the statement keeps only the coroutine of this call."""
         return self.watch(function(self._lock, *error, _from=self))
 
@@ -101,7 +99,7 @@ class _Exit:
         return method
 
 
-def watched(function: T) -> T:
+def watched[T](function: T) -> T:
     """Decorate `__exit__` or `__aexit__`. A statement passes itself as the argument `_from`."""
     return cast(T, _Exit(function))
 

@@ -137,7 +137,7 @@ class Memory:
         next_after = page[-1] if len(names) > PAGE else ""
         return [self._describe(name, line) for name in page], next_after
 
-    async def watch(self, prefix: str, hint: bool = False) -> AsyncGenerator[Change, None]:
+    async def watch(self, prefix: str, hint: bool = False) -> AsyncGenerator[Change]:
         with self._state.listeners.listen(prefix) as listener:
             while True:
                 listener.clear()

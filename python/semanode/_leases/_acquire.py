@@ -225,7 +225,7 @@ class Acquire:
         """Try without joining the cluster's queue. Return None if the acquire has to wait."""
         try:
             result = await self._try()
-        except (Unavailable, OutcomeUnknown):
+        except Unavailable, OutcomeUnknown:
             if self.deadline.passed():
                 raise
             return None

@@ -37,7 +37,7 @@ class Hints:
         if self._task:
             self._task.cancel()
 
-    async def round(self, pause: float) -> AsyncGenerator[str, None]:
+    async def round(self, pause: float) -> AsyncGenerator[str]:
         """Yield only hints during the pause, and then all members."""
         end = _clock.monotonic() + pause
         while (left := end - _clock.monotonic()) > 0:

@@ -115,7 +115,7 @@ def load_of(request: Request) -> int:
         return FULL
     try:
         return max(FULL * part.weight // part.permits for part in request.parts if not part.shared)
-    except (ArithmeticError, TypeError, ValueError):  # all names are shared, or the cluster will reject the request
+    except ArithmeticError, TypeError, ValueError:  # all names are shared, or the cluster will reject the request
         return FULL
 
 

@@ -13,14 +13,11 @@ import os
 import sys
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TypeVar
 
 from semanode._runtime import _clock, _log, _native, _process
 from semanode._runtime._loop import FAILED, Loop
 from semanode._runtime._promise import Promise
 from semanode._runtime._timeouts import EXIT_PATIENCE, IDLE_PATIENCE
-
-T = TypeVar("T")
 
 _loops: dict[_process.Process, Loop] = {}
 """The loops of ancestors stay here. Finalizing one would change a selector that the ancestor still uses."""
@@ -42,7 +39,7 @@ def can_wait() -> bool:
     return not sys.is_finalizing() and loop().can_wait()
 
 
-class _IOPromise(Promise[T]):
+class _IOPromise[T](Promise[T]):
     """A result of the I/O thread. In uWSGI's master process, `wait` also waits until that thread is idle.
 
     uWSGI forks without resetting the GIL. If the thread is waiting for the GIL at that moment, the worker later hangs.
@@ -62,7 +59,7 @@ def _wait_until_idle() -> None:
         Promise().wait(0.001)  # a sleep that ignores a patched time module
 
 
-class Job(_IOPromise[T]):
+class Job[T](_IOPromise[T]):
     """A coroutine function that runs on the I/O thread, and its result. Any thread may start or cancel one."""
 
     __slots__ = ("_task", "_work", "loop")
@@ -139,7 +136,7 @@ def clean_up(work: Callable[[], Awaitable[None]], patience: float) -> Promise[bo
     return cleanup.in_time
 
 
-def complete(work: Callable[[], Awaitable[T]]) -> Job[T]:
+def complete[T](work: Callable[[], Awaitable[T]]) -> Job[T]:
     """Like `clean_up`, but return the result of the work, however long that takes."""
     job = Job(work)
     job.loop.cleanups.add(job)

@@ -10,15 +10,14 @@ from collections import deque
 from collections.abc import Callable, Generator
 from contextlib import suppress
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from semanode._runtime import _clock, _green, _native
 
-T = TypeVar("T")
 Callback = Callable[[], object]
 
 
-class Promise(Generic[T]):
+class Promise[T]:
     """A result that one thread sets once.
 
     Unlike `concurrent.futures.Future` it contains no mutex. A mutex could be replaced by monkey patching, be inherited
@@ -102,7 +101,7 @@ class Promise(Generic[T]):
         finally:
             self.unsubscribe(wake)
 
-    def __await__(self) -> Generator[Any, None, None]:
+    def __await__(self) -> Generator[Any]:
         """Wait until the promise is done. This always suspends the task. Cancelling it does not affect the promise."""
         loop = asyncio.get_running_loop()
         future: asyncio.Future[None] = loop.create_future()

@@ -5,15 +5,13 @@ from __future__ import annotations
 import sys
 from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from semanode._runtime._io_thread import Job, complete
 from semanode._runtime._unused import UnusedWarning
 
-T = TypeVar("T")
 
-
-class Answer(Generic[T]):
+class Answer[T]:
     """The result of a call in progress. Await it in a coroutine, or call `result()` in a thread.
 
     It is not a future. For `asyncio.wait`, wrap it with `asyncio.ensure_future`.
@@ -48,7 +46,7 @@ class Answer(Generic[T]):
             raise RuntimeError("this call belongs to the parent process: repeat it after the fork")
 
 
-class RequiredAnswer(Answer[T]):
+class RequiredAnswer[T](Answer[T]):
     """The result of a method that programs call for its effect. Dropping it unused causes a warning."""
 
     def __init__(self, method: str, call: Callable[[], Awaitable[T]], *, delays_exit: bool = False) -> None:
@@ -74,21 +72,21 @@ class RequiredAnswer(Answer[T]):
         self._unused.disarm()
 
 
-def _finished(result: T) -> Answer[T]:
+def _finished[T](result: T) -> Answer[T]:
     async def call() -> T:
         return result
 
     return Answer(call)
 
 
-class Stream(Generic[T]):
+class Stream[T]:
     """An iterator for both `for` and `async for`.
 
     A step that is cancelled or interrupted loses nothing: the next step returns its item. After a step has raised an
     error, every later step raises that error again.
     """
 
-    def __init__(self, items: AsyncGenerator[T, None]) -> None:
+    def __init__(self, items: AsyncGenerator[T]) -> None:
         self._items = items
         self._step: Job[T] | None = None
         self._consumed = False
@@ -157,7 +155,7 @@ class Stream(Generic[T]):
 class PagedStream(Stream[Any]):
     """A `Stream` of the items of pages. It takes one step per page, because a step costs more than an item."""
 
-    def __init__(self, pages: AsyncGenerator[list[Any], None]) -> None:
+    def __init__(self, pages: AsyncGenerator[list[Any]]) -> None:
         super().__init__(pages)
         self._page: deque[Any] = deque()
 

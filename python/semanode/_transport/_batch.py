@@ -363,7 +363,7 @@ class _Batch:
             return []
         try:
             results = [_read_result(result) for result in json.loads(text)["results"]]
-        except (ValueError, LookupError, TypeError):
+        except ValueError, LookupError, TypeError:
             return []
         if len(results) != len(self.items):
             return []

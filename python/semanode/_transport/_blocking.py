@@ -69,7 +69,7 @@ class BlockingConnection:
                 break
             try:
                 data = self._socket.recv(_MAX_TLS_RECORD)
-            except (BlockingIOError, ssl.SSLWantReadError):
+            except BlockingIOError, ssl.SSLWantReadError:
                 if _clock.monotonic() >= deadline:
                     break
                 continue

@@ -12,7 +12,7 @@ import asyncio
 import sys
 import traceback
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from semanode import _credentials
 from semanode._backend import DirectTry
@@ -27,8 +27,6 @@ from semanode._transport._nodes import Node, Nodes
 from semanode._transport._response import HTTPError, Malformed
 from semanode._transport._results import parse_body, read_result
 from semanode._transport._scout import Scout
-
-T = TypeVar("T")
 
 
 class Direct:
@@ -62,7 +60,7 @@ class Direct:
             route = self._wait_for_route()
         return route is not None and route.node.latency.peak < DIRECT_TRY_TIME / 2
 
-    def send(self, call: Call[T], tried: DirectTry) -> T | None:
+    def send[T](self, call: Call[T], tried: DirectTry) -> T | None:
         """Return the result of a call, or None. Then, and after any exception, `tried.maybe_applied` is valid."""
         route = self._route
         if route is None:
@@ -93,7 +91,7 @@ class Direct:
         if route:
             route.close()
 
-    def _exchange(
+    def _exchange[T](
         self, route: _Route, connection: BlockingConnection, call: Call[T], tried: DirectTry, deadline: float
     ) -> T:
         node = route.node

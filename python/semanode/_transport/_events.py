@@ -9,7 +9,7 @@ from semanode._transport._call import Failed
 from semanode._transport._response import MAX_BODY, Response
 
 
-async def read_events(response: Response) -> AsyncGenerator[tuple[str, bytes], None]:
+async def read_events(response: Response) -> AsyncGenerator[tuple[str, bytes]]:
     """Yield the type and data of each event."""
     kind = ""
     data = b""

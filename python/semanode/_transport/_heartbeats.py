@@ -82,7 +82,7 @@ def _complete_lines(unfinished: bytearray, piece: bytes) -> list[bytes]:
 def _parse(line: bytes) -> dict[str, Any]:
     try:
         message = json.loads(line)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         message = None
     if not isinstance(message, dict):
         raise _invalid(f"{line[:40]!r} is not a JSON object")

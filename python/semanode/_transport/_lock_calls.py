@@ -10,15 +10,13 @@ import math
 from collections.abc import Callable
 from datetime import timedelta
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 
 from semanode._backend import Attempt, Outcome, Request
 from semanode._model import EXCLUSIVE
 from semanode._runtime._timeouts import SHORT_WAIT
 from semanode._transport import _wire
 from semanode._transport._call import Call, encode_json
-
-T = TypeVar("T")
 
 
 class AcquireCall(Call[Outcome]):
@@ -62,7 +60,7 @@ class AcquireCall(Call[Outcome]):
         return _echoes(result, "name", request.name)
 
 
-class TokenCall(Call[T]):
+class TokenCall[T](Call[T]):
     """A renewal or release of the lock with a token."""
 
     __slots__ = ("_token",)
@@ -109,7 +107,7 @@ def _other_names(grant: dict[str, Any]) -> tuple[object, ...]:
     """Return the names of a multi-lock after the first. A missing or malformed list has none."""
     try:
         return tuple(part["name"] for part in grant["also"])
-    except (KeyError, TypeError):
+    except KeyError, TypeError:
         return ()
 
 

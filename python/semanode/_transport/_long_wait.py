@@ -19,7 +19,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from semanode._runtime import _clock
 from semanode._runtime._timeouts import FIRST_HEARTBEAT_AFTER, HEARTBEAT_INTERVAL, MAX_SILENCE, WAITER_SWITCH_TIME
@@ -30,8 +30,6 @@ from semanode._transport._nodes import Node
 from semanode._transport._probes import Prober
 from semanode._transport._response import Response
 from semanode._transport._tries import Slot, Try
-
-T = TypeVar("T")
 
 HEARTBEAT_LEAD = 0.1
 """A heartbeat was not buffered if it arrives this many seconds before the result."""
@@ -123,7 +121,7 @@ class LongWait(Try):
 
     # The request and its response.
 
-    async def send(self, call: Call[T], headers: Headers, within: float, slot: Slot | None = None) -> T:
+    async def send[T](self, call: Call[T], headers: Headers, within: float, slot: Slot | None = None) -> T:
         self._had_position = call.keeps_claim
         if self._uses_probes:
             self._prober.add(self.node, self._leave, call.name)

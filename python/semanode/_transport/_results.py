@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from datetime import timedelta
-from typing import Any, TypeVar
+from typing import Any
 
 from semanode._errors import (
     Denied,
@@ -19,9 +19,6 @@ from semanode._errors import (
 from semanode._transport import _wire
 from semanode._transport._call import Call, Failed, Mismatch
 from semanode._transport._response import Head
-
-T = TypeVar("T")
-
 
 _decode_prefix = json.JSONDecoder().raw_decode
 
@@ -58,11 +55,11 @@ def parse_body(text: bytes) -> object:
     return text[:80].decode(errors="replace")
 
 
-def read_response(response: Head, text: bytes, call: Call[T]) -> T:
+def read_response[T](response: Head, text: bytes, call: Call[T]) -> T:
     return read_result(call, *decode(response, text))
 
 
-def read_result(call: Call[T], status: int, body: Any, retry_after: str) -> T:
+def read_result[T](call: Call[T], status: int, body: Any, retry_after: str) -> T:
     """Interpret a response. Only a node's response counts, because a proxy cannot know the outcome."""
     if status == 415 and _demands_http1(body):
         raise Failed(HTTP1_REQUIRED, maybe_applied=False)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 from contextlib import AbstractAsyncContextManager, nullcontext
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from semanode._errors import Denied, LimitReached, SemaError, Unauthenticated
 from semanode._runtime import _clock
@@ -15,8 +15,6 @@ from semanode._transport._http import Headers
 from semanode._transport._nodes import Node
 from semanode._transport._response import TIMED_OUT, HTTPError, Response
 from semanode._transport._results import decode, read_result
-
-T = TypeVar("T")
 
 Slot = AbstractAsyncContextManager[None]
 """A try holds this share of the connections from before it connects until it has its response."""
@@ -82,7 +80,7 @@ class Try:
         """Report whether the try is a wait that works. Waits with the same attempt displace each other at the leader."""
         return False
 
-    async def send(self, call: Call[T], headers: Headers, within: float, slot: Slot | None = None) -> T:
+    async def send[T](self, call: Call[T], headers: Headers, within: float, slot: Slot | None = None) -> T:
         """Send the try as a request of its own. `within` limits connecting, and the response after the wait."""
         node = self.node
         if node is None:
@@ -95,7 +93,7 @@ class Try:
             except HTTPError as error:
                 raise Failed.of(error) from error
 
-    async def _exchange(self, node: Node, call: Call[T], headers: Headers, within: float) -> T:
+    async def _exchange[T](self, node: Node, call: Call[T], headers: Headers, within: float) -> T:
         wait = max(0.0, self.wait_until - self.began)
 
         def body() -> bytes:
@@ -135,7 +133,7 @@ class Try:
     def mark_sent(self, call: Call[Any]) -> None:
         call.unsettled += 1
 
-    def settle(self, call: Call[T], status: int, body: object, retry_after: str) -> T:
+    def settle[T](self, call: Call[T], status: int, body: object, retry_after: str) -> T:
         """Interpret the response to the try, and record whether it may have taken effect."""
         try:
             return read_result(call, status, body, retry_after)
@@ -170,7 +168,7 @@ class Try:
         return self.admitted > (self.began + self.due) / 2
 
 
-class OpenTries(Generic[T]):
+class OpenTries[T]:
     """The tries of one call that have not failed. It belongs to the task that sends the call."""
 
     __slots__ = ("_call", "_wait_until", "final", "limit", "open")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine, Mapping
 from functools import partial
 from operator import attrgetter, call
-from typing import Any, TypeVar
+from typing import Any
 
 from semanode._errors import InvalidRequest
 from semanode.fence._drivers import (
@@ -22,7 +22,6 @@ from semanode.fence._drivers import (
 from semanode.fence._protocol import Claim, check_mysql, check_postgres, check_sqlite
 from semanode.fence._sqlalchemy import check_async_connection, check_async_session, check_connection, check_session
 
-T = TypeVar("T")
 Check = Callable[[Claim], Coroutine[Any, Any, None]]
 
 
@@ -111,7 +110,7 @@ def async_check_for(tx: object) -> Check:
     )
 
 
-def _look_up(table: Mapping[str, T], tx: object) -> T | None:
+def _look_up[T](table: Mapping[str, T], tx: object) -> T | None:
     """Return the entry for the most specific class of an object."""
     for name in class_names(tx):
         if name in table:

@@ -19,12 +19,10 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 import pytest
-
-T = TypeVar("T")
 
 HERE = Path(__file__).parent
 PATIENCE = 180  # seconds; starting several interpreters is slow on an overloaded machine
@@ -43,7 +41,7 @@ def require(*, modules: Sequence[str] = (), programs: Sequence[str] = ()) -> Non
         report(f"not installed: {', '.join(missing)}")
 
 
-def wait_until(what: str, condition: Callable[[], T | None]) -> T:
+def wait_until[T](what: str, condition: Callable[[], T | None]) -> T:
     """Poll until the condition returns a true value, and return that value."""
     deadline = time.monotonic() + PATIENCE
     while not (value := condition()):
