@@ -258,8 +258,8 @@ class Lock:
         has ended, the call logs a warning and raises `LockLost`.
 
         That exception also applies while a cancellation waits for the end of the lease. It does not apply if the call
-        runs in a task of its own, as under `asyncio.shield`, `gather` or Python 3.11's `wait_for`, or if it handles a
-        `TimeoutError`. In a separate coroutine function, the error of an awaited task or future has the same effect.
+        runs in a task of its own, as under `asyncio.shield` or `gather`, or if it handles a `TimeoutError`. In a
+        separate coroutine function, the error of an awaited task or future has the same effect.
 
         The function runs in the loop's default executor. After a cancellation, its error is only logged. Permits that
         another task took with `acquire()` are not among the locks that this call keeps.
@@ -638,9 +638,9 @@ def _abandon_if_closed(loop: asyncio.AbstractEventLoop, lease: Lease) -> None:
 def current_lock() -> Lock:
     """Return the lock that the calling code entered last, for example through a decorator. Raises `NotHeld` if none.
 
-    From Python 3.14, a free-threaded build starts each thread with a copy of its creator's context, and so with the
-    creator's locks. A pool thread later works for other callers too, so the client ignores the locks in a thread's
-    initial context, including one from `Thread(context=...)`.
+    A free-threaded build starts each thread with a copy of its creator's context, and so with the creator's locks. A
+    pool thread later works for other callers too, so the client ignores the locks in a thread's initial context,
+    including one from `Thread(context=...)`.
 
     However, `asyncio.run` in a pool thread copies that context, and the client cannot distinguish the copy from one
     that a holder has shared deliberately. This function and a shared lock object can then refer to another holder's

@@ -136,7 +136,7 @@ def started(
     backend = f"semanode.Client({endpoints})" if endpoints else "semanode.Client(backend=Memory())"
     head = f"{textwrap.dedent(prelude)}\nimport asyncio, os, signal, sys, time, semanode\n"
     head += f"from semanode._fake._memory import Memory\nclient, name = {backend}, {name!r}\n"
-    # Python 3.12 warns about every fork of a process with threads, and gevent and eventlet use deprecated names.
+    # Python warns about every fork of a process with threads, and gevent and eventlet use deprecated names.
     warnings = ("-W", "always", "-W", "ignore::DeprecationWarning")
     child = subprocess.Popen(
         [sys.executable, *warnings, "-c", head + textwrap.dedent(script)],

@@ -325,7 +325,7 @@ DJANGO = """
     import django.conf, django.core.asgi, django.urls, logging
     from asgiref.sync import sync_to_async
 
-    # Python 3.14 logs this when asgiref cancels synchronous middleware, even if the view takes no lock.
+    # asyncio logs this when asgiref cancels synchronous middleware, even if the view takes no lock.
     SHIELD_ERROR = "CancelledError exception in shielded future"
     logging.getLogger("asyncio").addFilter(lambda record: not record.getMessage().startswith(SHIELD_ERROR))
 

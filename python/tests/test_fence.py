@@ -14,7 +14,7 @@ def test_import_loads_no_driver() -> None:
     script = """
         from semanode import fence
         public = {name.partition(".")[0] for name in sys.modules if not name.startswith("_")}
-        print(public - sys.stdlib_module_names - before)  # Python 3.15 does not list all of its private modules
+        print(public - sys.stdlib_module_names - before)  # Python does not list all of its private modules
     """
     prelude = "import sys; before = set(sys.modules)"
     assert output_of(script, prelude=prelude) == "{'semanode'}"

@@ -1,11 +1,7 @@
 """A thread that inherits its creator's context, as on free-threaded builds, never silently gets a wrong token."""
 
-import sys
-
 import pytest
 from support import output_of
-
-pytestmark = pytest.mark.skipif(sys.version_info < (3, 14), reason="older versions start threads with an empty context")
 
 # The first holder starts the pool's thread, and the second holder then submits work to it.
 TWO_HOLDERS = """

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import enum
 import functools
-import sys
 import uuid
 import weakref
 from collections import deque
@@ -134,7 +133,6 @@ def test_unknown_field_in_a_specification_is_rejected_at_once(client: semanode.C
         client.synchronized("{value:{typo}}")(lambda value: None)
 
 
-@pytest.mark.skipif(sys.version_info < (3, 14), reason="older versions evaluate annotations at once")
 @pytest.mark.parametrize("annotation", ["Account", "list[Account] | None", "functools.Missing"])
 @pytest.mark.parametrize("wrapper", ["", "@functools.cache", "@client.lock('inner')"])
 @pytest.mark.parametrize(

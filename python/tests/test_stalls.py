@@ -110,7 +110,7 @@ def test_real_call_that_holds_the_gil_is_named() -> None:
     script = """
         import ctypes, logging
         logging.disable()
-        if not getattr(sys, "_is_gil_enabled", lambda: True)():
+        if not sys._is_gil_enabled():
             print("free-threaded")
             sys.exit()
         lock = client.lock("a", ttl=3)

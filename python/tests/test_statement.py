@@ -29,9 +29,8 @@ def test_statements_are_watched_on_this_interpreter():
 def test_lock_works_if_the_instructions_are_unknown():
     prelude = """
         import dis, inspect
-        dis.opmap = dict(dis.opmap)  # it is immutable since Python 3.15
-        for name in "BEFORE_WITH", "BEFORE_ASYNC_WITH", "LOAD_SPECIAL":
-            dis.opmap.pop(name, None)
+        dis.opmap = dict(dis.opmap)  # it is immutable
+        del dis.opmap["LOAD_SPECIAL"]
         """
     assert output_of(USE_LOCK, prelude=prelude).split() == ["True", "True", "False"]
 

@@ -21,7 +21,7 @@ from semanode._model import Part, Terms
 from semanode._runtime import _log, _native
 from semanode._runtime._loop import FREE_THREADED
 
-THREADS_INHERIT_CONTEXT = bool(getattr(sys.flags, "thread_inherit_context", False))
+THREADS_INHERIT_CONTEXT = bool(sys.flags.thread_inherit_context)
 """A new thread starts with a copy of its creator's context, which is the default on free-threaded builds."""
 
 

@@ -73,7 +73,8 @@ class CancelOnLoss:
         if not was_lost:
             return
         loop = self.task.get_loop()
-        # A task that cancels itself may end its block without an await, and `uncancel` cannot undo that before 3.13.
+        # A task that cancels itself may end its block without an await, and `uncancel` undoes that only if
+        # the task has no other cancellation.
         if loop is running_loop() and asyncio.current_task() is not self.task:
             _cancel_early(self._lease)
         _schedule(loop, partial(_cancel_blocks, self._lease))

@@ -20,8 +20,7 @@ from functools import partial
 from types import FrameType, MethodType
 from typing import Any, cast
 
-_WITH_INSTRUCTIONS = ("BEFORE_WITH", "BEFORE_ASYNC_WITH", "LOAD_SPECIAL")
-_with_opcodes = {dis.opmap[name] for name in _WITH_INSTRUCTIONS if name in dis.opmap}
+_with_opcodes = {dis.opmap["LOAD_SPECIAL"]} if "LOAD_SPECIAL" in dis.opmap else set()
 """The instructions with which a statement looks up its exit method. Empty if statements are not watched."""
 
 starting: dict[tuple[object, FrameType | None], Statement] = {}

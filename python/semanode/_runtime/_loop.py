@@ -1,7 +1,5 @@
 """The event loop of the I/O thread. It uses only the public interface of asyncio."""
 
-# Older versions of mypy support no TypeVarTuple, and only newer ones need it to override `call_soon_threadsafe`.
-# mypy: no-warn-unused-ignores
 from __future__ import annotations
 
 import asyncio
@@ -190,8 +188,8 @@ class Loop(asyncio.SelectorEventLoop):
             except BaseException as error:  # nothing would wake the loop for the rest
                 self.call_exception_handler({"message": "a submitted function failed", "exception": error})
 
-    def call_soon_threadsafe(  # type: ignore[override]
-        self, callback: Callable[..., object], *args: Any, context: contextvars.Context | None = None
+    def call_soon_threadsafe[*Ts](
+        self, callback: Callable[[*Ts], object], *args: *Ts, context: contextvars.Context | None = None
     ) -> asyncio.Handle:
         """Pass the calls of asyncio, and of code that works with any loop, to `submit`."""
         if self.is_closed():
