@@ -1,7 +1,5 @@
 """Checks the types of arguments. The cluster checks their ranges."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterable

@@ -4,8 +4,6 @@ The clients of all languages must agree on these results, and conformance/spread
 client with another assignment must use another group name, or some shards would have no worker.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Collection
 from hashlib import sha256

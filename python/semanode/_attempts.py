@@ -5,8 +5,6 @@ same key, both would receive its grant. An ID without open attempts therefore sk
 cluster reports the attempts of a copy that has fallen behind as finished, and that copy then takes new IDs.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from dataclasses import dataclass, field

@@ -1,6 +1,6 @@
 """The interface between locks and a cluster. It has two implementations: HTTP, and memory for tests."""
 
-from __future__ import annotations
+from __future__ import annotations  # the method `list` hides the built-in type
 
 import unicodedata
 from collections.abc import AsyncGenerator, Hashable, Sequence

@@ -4,8 +4,6 @@ The I/O thread still renews the worker's locks, so no other worker takes over. T
 leaving would free no lock, and would cancel each step that blocks for longer than a TTL before it saves its result.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 

@@ -5,8 +5,6 @@ take their idempotency keys from one `Attempts`, as the threads of one client do
 copies remain separate callers.
 """
 
-from __future__ import annotations
-
 import hashlib
 import inspect
 import weakref

@@ -1,7 +1,5 @@
 """Leader election: the thread or task that runs a candidate's terms."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 The clients of all languages must agree on the results, and conformance/endpoints.json has their common test cases.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from ipaddress import ip_address

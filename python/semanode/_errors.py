@@ -1,6 +1,6 @@
 """The exceptions of this package. All of them derive from SemaError and can be pickled."""
 
-from __future__ import annotations
+from __future__ import annotations  # some of their types are not imported at run time
 
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """What a shard worker has read about its group, and the share that follows from it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from semanode import _assignment

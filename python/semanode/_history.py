@@ -1,7 +1,5 @@
 """Queries of the lock history, and their results. All values are immutable and can be pickled."""
 
-from __future__ import annotations
-
 import enum
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta

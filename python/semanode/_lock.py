@@ -1,7 +1,5 @@
 """The lock that programs use."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import sys

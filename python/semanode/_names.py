@@ -3,8 +3,6 @@
 A name with a memory address differs between processes and between equal objects, so its lock would exclude nothing.
 """
 
-from __future__ import annotations
-
 import gc
 import inspect
 import re

@@ -4,8 +4,6 @@ The tag follows the key in a member's owner. The rest of the owner identifies no
 it. The clients of all languages share the format, and conformance/spread.json has their common test cases.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import socket

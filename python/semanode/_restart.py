@@ -4,8 +4,6 @@ A crashed member blocks its share for one TTL. Without the delay, each restart i
 from the healthy workers, and block that too. A wrong guess about a crash only delays a join.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

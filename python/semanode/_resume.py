@@ -1,7 +1,5 @@
 """The lock that `Client.resume` returns, which renews an existing grant instead of acquiring one."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import FrameType
 from typing import Any

@@ -1,7 +1,5 @@
 """The low-level interface: acquire, touch and release calls that identify a semaphore by its name."""
 
-from __future__ import annotations
-
 import enum
 import inspect
 import math

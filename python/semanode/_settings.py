@@ -1,7 +1,5 @@
 """The connection settings of a client. Arguments take precedence over the variables of the `semanode` command."""
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """One term of an election: the wait for the lock, the call of `lead`, and the release."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import logging

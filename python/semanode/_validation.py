@@ -1,7 +1,5 @@
 """The limits that a real cluster enforces on an acquire."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from semanode._backend import Request, validate_text

@@ -1,7 +1,5 @@
 """The words in which the messages of an election differ from those of a shard worker."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass, replace
 
 

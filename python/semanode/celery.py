@@ -1,7 +1,5 @@
 """Lets every replica run Celery beat, while only one of them sends each due task. Celery is not imported."""
 
-from __future__ import annotations
-
 import hashlib
 import logging
 import os

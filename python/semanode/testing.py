@@ -12,8 +12,6 @@ It needs no network, files or startup time, and passes the same contract tests a
 test failures, start real nodes with `semanode dev`. `redirect` points an existing client at either.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from enum import Enum

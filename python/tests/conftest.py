@@ -1,7 +1,5 @@
 """Shared fixtures. The clusters of real nodes last for the whole session and are healed after each test."""
 
-from __future__ import annotations
-
 import logging
 import os
 import subprocess

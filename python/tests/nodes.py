@@ -1,7 +1,5 @@
 """A local cluster of three real nodes, which tests can kill, pause and restart."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

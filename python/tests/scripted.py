@@ -1,7 +1,5 @@
 """Servers that send scripted responses."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

@@ -1,7 +1,5 @@
 """A program written against the specification, with its own status enum. Only `connect` is specific to Sema."""
 
-from __future__ import annotations
-
 import asyncio
 import enum
 import sys

@@ -1,7 +1,5 @@
 """Type annotations that programs written against the specification use. This file is only checked by mypy."""
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Helpers for the tests of locks: an in-memory cluster with injectable faults, conditions, and child processes."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

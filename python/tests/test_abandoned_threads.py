@@ -1,7 +1,5 @@
 """A lock stays held while a thread runs whose result its block no longer waits for."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import threading

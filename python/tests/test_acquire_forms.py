@@ -1,7 +1,5 @@
 """Each form of an acquire's requests, in the case for which it exists."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import timedelta
 from typing import Any

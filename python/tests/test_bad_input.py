@@ -1,7 +1,5 @@
 """Text that is not valid Unicode, and files that are too large."""
 
-from __future__ import annotations
-
 import os
 import socket
 import sys

@@ -1,7 +1,5 @@
 """Batches: each call keeps its own result, the lease contract holds, and the client works without them."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Awaitable, Callable

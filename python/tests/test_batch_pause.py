@@ -1,7 +1,5 @@
 """A pause of batches never costs a lock that batches could have kept, and it stays long if they really fail."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from typing import Any

@@ -1,7 +1,5 @@
 """Builds the package and installs it with pip, without a package index."""
 
-from __future__ import annotations
-
 import ast
 import email
 import os

@@ -1,7 +1,5 @@
 """`touch_token` and `release_token` renew and release a lock that another process has acquired."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The end of the work in locks, elections and shards: one notification, and a cleanup that keeps its lock."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import logging

@@ -1,7 +1,5 @@
 """The arguments of the client, and its iterators."""
 
-from __future__ import annotations
-
 import asyncio
 import enum
 import gc

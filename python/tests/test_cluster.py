@@ -1,7 +1,5 @@
 """The HTTP backend, against real nodes and against scripted nodes that send unusual responses."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import os

@@ -1,7 +1,5 @@
 """The contract of a Backend. Every test runs against both the in-memory cluster and real nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import uuid

@@ -1,7 +1,5 @@
 """A cluster that is created again can repeat its tokens. Only the creation time shows that a grant is another one."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import pickle

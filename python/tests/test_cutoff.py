@@ -1,7 +1,5 @@
 """A maximum hold time or a revocation stops the work, and never lets two clients hold the lock."""
 
-from __future__ import annotations
-
 import asyncio
 import queue
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """A wait does not depend on a pooled connection that may have died silently."""
 
-from __future__ import annotations
-
 import asyncio
 from unittest.mock import patch
 

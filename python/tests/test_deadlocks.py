@@ -1,7 +1,5 @@
 """A waiting acquire declares its enclosing locks, and is notified of a suspected deadlock."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import pickle

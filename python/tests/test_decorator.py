@@ -1,7 +1,5 @@
 """A decorated function does its work under the lock, or the decorator raises."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

@@ -1,7 +1,5 @@
 """Blocking locks use the caller's thread, and hand the same request to the I/O thread if anything is unusual."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import json

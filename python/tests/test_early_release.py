@@ -1,7 +1,5 @@
 """Calls of `release` inside the block of a reentrant lock."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import ExitStack
 

@@ -1,7 +1,5 @@
 """Client.campaign, in threads and tasks."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import itertools

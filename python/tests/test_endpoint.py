@@ -1,7 +1,5 @@
 """The endpoints that all clients must read in the same way."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The client under monkey patching, frozen time, other event loops and forks from C. See also test_servers.py."""
 
-from __future__ import annotations
-
 import sys
 import sysconfig
 

@@ -1,7 +1,5 @@
 """Error reports show the variables of each frame, so no variable may show the access token."""
 
-from __future__ import annotations
-
 import asyncio
 import enum
 import os

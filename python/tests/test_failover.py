@@ -1,7 +1,5 @@
 """Single rules of the failover that no broader test depends on, in virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import socket

@@ -1,7 +1,5 @@
 """The parts of fencing that need no database. The other tests are in the directory databases."""
 
-from __future__ import annotations
-
 import pickle
 
 import pytest

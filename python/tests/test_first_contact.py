@@ -1,7 +1,5 @@
 """A client that has never had a response from a node logs the cause once."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Iterator

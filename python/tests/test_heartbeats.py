@@ -1,7 +1,5 @@
 """A waiter leaves a failed node in time, also behind a load balancer, and an idle one causes few replicated commands."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

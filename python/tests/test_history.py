@@ -1,7 +1,5 @@
 """History queries and rankings. Tests that use `client` run against both the in-memory cluster and real nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 from collections.abc import Iterator

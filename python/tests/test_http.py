@@ -1,7 +1,5 @@
 """The HTTP client, against scripted servers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

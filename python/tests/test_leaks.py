@@ -1,7 +1,5 @@
 """A lock whose object was collected is logged, and stays held. A lock that can be released is never logged."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 

@@ -1,7 +1,5 @@
 """The exact bounds of the lease contract in docs/internals/client-policy.md, with generated cases in virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import random

@@ -1,7 +1,5 @@
 """The guarantees of Lock. Each test sets up a situation that could violate one of them."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

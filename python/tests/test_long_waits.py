@@ -1,7 +1,5 @@
 """A wait that stays behind one holder of the same client for three TTLs is logged."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import sys

@@ -1,7 +1,5 @@
 """The loop of the I/O thread loses no call from another thread, and needs none of asyncio's internals for that."""
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import contextvars

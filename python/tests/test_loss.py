@@ -1,7 +1,5 @@
 """A lost lock is reported, whatever the program's own code and the machine's clocks do."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import logging

@@ -1,7 +1,5 @@
 """After `mark_done`, the end of a lock logs a loss instead of raising it."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 from collections.abc import Callable

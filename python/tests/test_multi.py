@@ -1,7 +1,5 @@
 """Multi-locks in the client. test_contract.py has the rules of the cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """`synchronized` rejects a lock name that contains a memory address, and no other name."""
 
-from __future__ import annotations
-
 import enum
 import functools
 import uuid

@@ -1,7 +1,5 @@
 """Nested acquires of one lock raise SelfDeadlock by default, and are counted with reentrant=True."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from concurrent.futures import ThreadPoolExecutor

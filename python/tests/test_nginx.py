@@ -1,7 +1,5 @@
 """The client works behind a real nginx that rejects /v1/batch."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import uuid

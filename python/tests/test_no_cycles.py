@@ -1,7 +1,5 @@
 """Reference counting alone frees what an uncontended lock allocates. Cycles would keep the garbage collector busy."""
 
-from __future__ import annotations
-
 import pytest
 from support import output_of
 

@@ -1,7 +1,5 @@
 """The Redis gateway can create locks without a TTL, and with TTLs that an acquire would reject."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

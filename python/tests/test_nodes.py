@@ -1,7 +1,5 @@
 """Tests of the cluster fixtures that the other tests rely on."""
 
-from __future__ import annotations
-
 from nodes import Nodes
 
 

@@ -1,7 +1,5 @@
 """`Client.once` and `BeatMixin` skip a run only if another caller has it."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import dataclasses

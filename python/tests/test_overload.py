@@ -1,7 +1,5 @@
 """Backoff, the retry budget and busy nodes, in virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Awaitable, Callable, Iterable

@@ -1,7 +1,5 @@
 """Each call gets the result of its own request. A result of any other request is a failed try."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Awaitable, Callable

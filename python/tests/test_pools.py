@@ -1,7 +1,5 @@
 """Pools: `Client.lock` with `one_of`."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

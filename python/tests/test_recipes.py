@@ -1,7 +1,5 @@
 """The Python code in docs/guides/scheduled-jobs.md and recipes.md behaves as the pages describe."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

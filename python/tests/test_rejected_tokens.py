@@ -1,7 +1,5 @@
 """Each node has its own access file, so a call that keeps or ends a lock continues after one node's rejection."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Renewals retry in groups and keep their own results. A lack of CPU time costs only some of the locks."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections import Counter

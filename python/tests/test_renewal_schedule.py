@@ -1,7 +1,5 @@
 """When renewals start: at the interval, early in a batch, soon after a failure, and in time after a direct try."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import timedelta
 from functools import partial

@@ -1,7 +1,5 @@
 """Copies of a process that are restored from one snapshot never share a grant, and being a copy causes no error."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import itertools

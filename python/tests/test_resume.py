@@ -1,7 +1,5 @@
 """Lock.detach and Client.resume, which keep one lock across the steps of a workflow."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import pickle

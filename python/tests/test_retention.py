@@ -1,7 +1,5 @@
 """A job that schedules its next run from inside its block must not keep its earlier runs in memory."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import gc

@@ -1,7 +1,5 @@
 """The choice of a node: leader hints, a silent first endpoint, and probes that write nothing."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Three processes of a real scheduler run a job once per period on a real cluster. SEMA_LONG=1 runs ten periods."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import json

@@ -1,7 +1,5 @@
 """The client under real application servers and process pools. The applications are in servers/."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

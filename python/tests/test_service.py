@@ -1,7 +1,5 @@
 """SemaphoreService behaves as programs written against the specification expect."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import enum

@@ -1,7 +1,5 @@
 """Copies of a client are separate callers, and threads or tasks may share one lock object."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import copy

@@ -1,7 +1,5 @@
 """Closing a client or an iterator, and leaving a block during an outage."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from contextlib import aclosing

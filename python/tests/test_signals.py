@@ -1,7 +1,5 @@
 """An exception from a signal handler never leaves a lock renewed, and no lock ends while its block runs."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 from contextlib import AsyncExitStack, ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """Client.spread. Most tests use virtual time and therefore async work. The others run both forms of work."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

@@ -1,7 +1,5 @@
 """A stall of the I/O thread, such as C calls that hold the GIL cause, is named in a loss and makes `check` pause."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress

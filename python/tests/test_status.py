@@ -1,7 +1,5 @@
 """The client combines the status of all endpoints. The cases are shared with the other clients."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """FakeCluster behaves like a real cluster toward the code under test."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

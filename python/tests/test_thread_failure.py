@@ -1,7 +1,5 @@
 """If the I/O thread cannot continue, every lock is reported as lost, and no call waits for the thread."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

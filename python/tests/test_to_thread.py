@@ -1,7 +1,5 @@
 """`Lock.to_thread` keeps the lock until its thread returns, and notifies the thread when it must stop."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import threading

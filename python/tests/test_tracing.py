@@ -1,7 +1,5 @@
 """The wrappers of examples/tracing, with the OpenTelemetry SDK."""
 
-from __future__ import annotations
-
 import asyncio
 import importlib.util
 import re

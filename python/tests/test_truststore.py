@@ -1,7 +1,5 @@
 """With an explicit CA, a client accepts the same certificates whether or not truststore has patched `ssl`."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import socket

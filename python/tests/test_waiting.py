@@ -1,7 +1,5 @@
 """Waiters are served in order, use a bounded number of connections, and give up on time."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

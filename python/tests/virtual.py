@@ -1,7 +1,5 @@
 """An event loop with virtual time, and fake nodes that the real HTTP client reaches through socket pairs."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import itertools

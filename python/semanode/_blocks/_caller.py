@@ -1,7 +1,5 @@
 """Identifies the thread, greenlet or task that enters a lock, and tracks the locks that it holds."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import sys

@@ -5,8 +5,6 @@ The cancellation must arrive before the task can notice the loss in any other wa
 that polls can still notice the loss first. Its cancellation then waits until the end of the current lease.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

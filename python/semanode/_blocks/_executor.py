@@ -4,8 +4,6 @@
 asyncio has no way to list such jobs, so this module wraps that method in each loop whose tasks hold locks.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import sys

@@ -1,7 +1,5 @@
 """The ways in which a holder learns of a lost lock: an event and a callback. `_cancel` cancels its task."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from typing import Any

@@ -3,8 +3,6 @@
 The locks that enclose an acquire depend on the caller's context, which the I/O thread cannot see.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 

@@ -8,8 +8,6 @@ No public interface reports the end of a statement, so this relies on bytecode a
 differs, no statement is watched. Such a signal then leaves the lock held, which is safe.
 """
 
-from __future__ import annotations
-
 import dis
 import inspect
 import sys

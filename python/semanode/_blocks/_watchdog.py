@@ -1,7 +1,5 @@
 """Warns of a lock that its program seems to have forgotten. The lock is still renewed."""
 
-from __future__ import annotations
-
 import sys
 import weakref
 from types import FrameType

@@ -1,7 +1,5 @@
 """Wakes the watchers and waiters of the in-memory cluster when names change."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

@@ -1,6 +1,6 @@
 """An in-memory `Backend` for tests. It gives the responses of real nodes, and never fails."""
 
-from __future__ import annotations
+from __future__ import annotations  # the method `list` hides the built-in type
 
 from collections.abc import AsyncGenerator, Collection, Sequence
 from dataclasses import replace

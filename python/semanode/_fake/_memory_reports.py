@@ -1,7 +1,5 @@
 """The history and the deadlock reports of the in-memory cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta

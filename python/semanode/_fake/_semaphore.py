@@ -1,7 +1,5 @@
 """One lock of the in-memory cluster: its holders, its queue and the grant rule."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Collection
 from dataclasses import dataclass, field, replace

@@ -3,8 +3,6 @@
 It has no timers. Instead, `settle` applies the passage of time to the names that a request is about to use.
 """
 
-from __future__ import annotations
-
 import bisect
 import itertools
 from collections import deque

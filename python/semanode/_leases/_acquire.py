@@ -12,8 +12,6 @@ acquire that has no time to wait.
 "Try" has this meaning throughout `_leases`. In `_transport`, it means one transmission of any request to one node.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import replace

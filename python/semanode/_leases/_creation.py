@@ -3,8 +3,6 @@
 A cluster that is deleted and created again can repeat its tokens, so a renewal can succeed for another client's lock.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from semanode._errors import NotHeld

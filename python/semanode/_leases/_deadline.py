@@ -1,7 +1,5 @@
 """The time limits of an acquire."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from dataclasses import dataclass

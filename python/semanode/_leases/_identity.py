@@ -1,7 +1,5 @@
 """Keeps a `SemaphoreService` from renewing or releasing another grant that has the token of its own."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """A lease: one grant, from its acquire until its release, and the time until which its holder may rely on it."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

@@ -1,7 +1,5 @@
 """Chooses the member of a pool that the head tries next."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

@@ -16,8 +16,6 @@ The leader can find a deadlock only among the waiters that have joined. If a que
 connections, its nested waiters therefore join ahead of their turn.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import OrderedDict
 from collections.abc import Hashable, Iterator

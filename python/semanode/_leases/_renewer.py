@@ -1,7 +1,5 @@
 """Sends the renewals of one grant. They overlap, so that a slow response does not delay the next renewal."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The state that the acquires of one client share."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

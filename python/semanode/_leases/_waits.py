@@ -1,7 +1,5 @@
 """Records since when the callers of one client have been waiting for each name."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Sequence
 

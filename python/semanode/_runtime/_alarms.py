@@ -1,7 +1,5 @@
 """Timers on the clock of leases. Each has to check that clock every second, so alarms for the same time share one."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -4,8 +4,6 @@ Their primitives must not be used from another operating system thread. The I/O 
 and a relay greenlet in the program's thread wakes the waiting greenlets.
 """
 
-from __future__ import annotations
-
 import functools
 import socket
 import sys

@@ -4,8 +4,6 @@ Locks are therefore renewed while the program's own event loop is blocked, and o
 greenlets and event loops. The I/O thread never runs code of the program, so the program cannot delay a loss report.
 """
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import logging

@@ -4,8 +4,6 @@ HTTP/1.1 needs a connection for every request in progress. Each kind of request 
 neither delay renewals and releases nor use up the files of the process.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import sys

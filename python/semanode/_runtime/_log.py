@@ -1,7 +1,5 @@
 """Logging for the I/O thread, which must not run the program's handlers because they may block."""
 
-from __future__ import annotations
-
 import atexit
 import logging
 import math

@@ -1,7 +1,5 @@
 """The event loop of the I/O thread. It uses only the public interface of asyncio."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import logging

@@ -5,8 +5,6 @@ package is imported. Renewal must continue while a greenlet computes, so the I/O
 modules. Neither library patches `_socket`.
 """
 
-from __future__ import annotations
-
 import _socket
 import builtins
 import encodings.idna  # noqa: F401, otherwise the I/O thread would import it for the first host name

@@ -4,8 +4,6 @@ An event loop advances all of its tasks in step. If all renewals started at once
 all would be late. The pause between portions counts iterations of the loop, so it takes almost no time in an idle one.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

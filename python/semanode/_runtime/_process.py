@@ -1,7 +1,5 @@
 """Identifies the current process, so that a forked child never uses its parent's thread, connections or locks."""
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -1,7 +1,5 @@
 """A result that threads, greenlets and asyncio tasks can wait for."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import threading

@@ -1,7 +1,5 @@
 """The results of client calls, which both threads and coroutines can consume."""
 
-from __future__ import annotations
-
 import sys
 from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator

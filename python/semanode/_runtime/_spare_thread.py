@@ -1,7 +1,5 @@
 """A thread that is started in advance, so that callbacks still run once the process has reached its thread limit."""
 
-from __future__ import annotations
-
 import logging
 from collections import deque
 from collections.abc import Callable

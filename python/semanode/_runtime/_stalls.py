@@ -1,7 +1,5 @@
 """Detects the periods in which the I/O thread could not run, such as during C calls that hold the GIL."""
 
-from __future__ import annotations
-
 import math
 
 from semanode._runtime import _clock, _native, _timeouts

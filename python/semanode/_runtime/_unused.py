@@ -1,7 +1,5 @@
 """Warns when a program drops an object that it had to use, as Python does for a coroutine that is never awaited."""
 
-from __future__ import annotations
-
 import logging
 import sys
 

@@ -9,8 +9,6 @@ error page does not prove that the batch had no effect, so a repeated acquire th
 repeated release accepts that the lock is gone.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math

@@ -1,7 +1,5 @@
 """What a client has learned about the batches that reach a node."""
 
-from __future__ import annotations
-
 import math
 
 from semanode._runtime import _clock, _timeouts

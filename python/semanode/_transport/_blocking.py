@@ -1,7 +1,5 @@
 """An HTTP/1.1 connection on which the calling thread blocks. It reads only short responses with a Content-Length."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 from functools import lru_cache

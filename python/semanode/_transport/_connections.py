@@ -1,7 +1,5 @@
 """The open connections to one address, and the reuse of the idle ones."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 

@@ -6,8 +6,6 @@ gevent or eventlet, on Windows, with a token function or a TTL below 1 s, or whi
 Direct tries never carry renewals, so a pause in them costs only speed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import traceback

@@ -1,7 +1,5 @@
 """Reads the server-sent events of a watch."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator
 
 from semanode._runtime._timeouts import STREAM_SILENCE

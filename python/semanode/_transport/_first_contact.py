@@ -1,7 +1,5 @@
 """Warns once if a new client gets no response from any node. Its calls keep trying, which would look like a hang."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

@@ -3,8 +3,6 @@
 See docs/internals/client-policy.md for the format.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 OpenSSL alone rejects a trailing dot, and wildcards such as `*.internal` or with an underscore.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from ipaddress import IPv4Address, IPv6Address, ip_address

@@ -4,8 +4,6 @@ Every lock needs them, so they format their JSON as text, which takes a fraction
 Each of them also recognizes its own result, so that the result of another request never starts or extends a lease.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from datetime import timedelta

@@ -15,8 +15,6 @@ Behind a load balancer, probes can hide a frozen node until the request's wait i
 there can therefore lose its position.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from typing import Any, NamedTuple

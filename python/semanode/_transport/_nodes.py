@@ -1,7 +1,5 @@
 """The nodes of a cluster, and the choice of the next one to try. Each address of a name counts as a node."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Collection

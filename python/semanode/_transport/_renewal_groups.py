@@ -7,8 +7,6 @@ A try of a group hands the renewals that still lack a result to the `Batcher`. T
 connections are scarce, and splits a group for a size limit, or a proxy that rejects batches or removes Sema-Leader.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable

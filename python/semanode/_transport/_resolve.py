@@ -1,7 +1,5 @@
 """Resolves host names. One name may stand for several nodes, as in Kubernetes."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import socket

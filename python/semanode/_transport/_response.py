@@ -1,7 +1,5 @@
 """Reads HTTP/1.1 responses from an asyncio stream."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

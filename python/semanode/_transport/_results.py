@@ -1,7 +1,5 @@
 """Interprets a response: as the result of a call, as its final error, or as the failure of one try."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 from typing import Any

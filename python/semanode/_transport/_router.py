@@ -1,7 +1,5 @@
 """Routes the tries of a call: which node is next, with which credentials, and after how long a pause."""
 
-from __future__ import annotations
-
 import logging
 from functools import cached_property
 from typing import Any

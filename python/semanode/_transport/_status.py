@@ -1,7 +1,5 @@
 """Combines the status that each node reports. conformance/status.json has the cases that all clients share."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any

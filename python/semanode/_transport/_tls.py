@@ -3,8 +3,6 @@
 Without one, Python's default rules and the system's CAs apply.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

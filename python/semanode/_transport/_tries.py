@@ -1,7 +1,5 @@
 """The open tries of one call. The first final response ends the call, whichever try it belongs to."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from contextlib import AbstractAsyncContextManager, nullcontext

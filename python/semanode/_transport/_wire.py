@@ -3,8 +3,6 @@
 `read_result` handles the errors of invalid responses.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from datetime import datetime, timedelta

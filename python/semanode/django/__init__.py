@@ -10,8 +10,6 @@
 No other module of the package imports Django.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import ExitStack, contextmanager
 from typing import NoReturn

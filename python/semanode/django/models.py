@@ -1,6 +1,6 @@
 """The table sema_fence as a model, so that Django empties it together with the data, as it does between tests."""
 
-from __future__ import annotations
+from __future__ import annotations  # Django's fields are generic only in the type stubs
 
 from typing import TYPE_CHECKING
 

@@ -16,8 +16,6 @@ Create the table sema_fence once, with `POSTGRES_SCHEMA`, `MYSQL_SCHEMA` or `SQL
 table. For Django, see `semanode.django`.
 """
 
-from __future__ import annotations
-
 from semanode._lock import Lock
 from semanode.fence._detect import async_check_for, check_for
 from semanode.fence._protocol import MYSQL_SCHEMA, POSTGRES_SCHEMA, SQLITE_SCHEMA, Claim, run_blocking

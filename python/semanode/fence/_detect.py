@@ -1,7 +1,5 @@
 """Selects the check for the caller's object by the names of its classes, so that no driver has to be imported."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Mapping
 from functools import partial
 from operator import attrgetter, call

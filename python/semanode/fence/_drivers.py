@@ -1,7 +1,5 @@
 """Adapters that run the statements of the token check on a driver's connection. None of them imports its driver."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import closing, nullcontext
 from dataclasses import dataclass

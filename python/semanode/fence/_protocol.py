@@ -3,8 +3,6 @@
 The check is written once, as a coroutine. With a blocking driver it never suspends, and `run_blocking` runs it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol

@@ -1,7 +1,5 @@
 """The token check for SQLAlchemy, whose sessions also cache the objects that they have loaded."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

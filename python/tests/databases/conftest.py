@@ -1,7 +1,5 @@
 """Fixtures for the tests with real database servers. The drivers are imported only if those servers are configured."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import cache

@@ -1,7 +1,5 @@
 """Every supported kind of connection behind one blocking interface, so that the same tests run on all of them."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping

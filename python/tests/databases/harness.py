@@ -1,7 +1,5 @@
 """A database of the tests' own on each server, and the scenarios that several test files run in it."""
 
-from __future__ import annotations
-
 import os
 import sqlite3
 import tempfile

@@ -1,7 +1,5 @@
 """The fenced block, the model and the migration of semanode.django."""
 
-from __future__ import annotations
-
 import io
 import json
 from collections.abc import Callable, Iterator

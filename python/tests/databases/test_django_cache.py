@@ -1,7 +1,5 @@
 """The guide's deposit with django-cachalot. It patches Django, so the step data-layers runs this file alone."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 

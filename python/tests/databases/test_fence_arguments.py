@@ -1,7 +1,5 @@
 """The locks and objects that the token check accepts, and how its errors reach the caller."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The Python recipes of the manual lose no update to a paused holder."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from functools import partial

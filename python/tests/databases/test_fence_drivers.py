@@ -1,7 +1,5 @@
 """The token check with every driver on every server."""
 
-from __future__ import annotations
-
 import sqlite3
 import threading
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The token check with the transactions and object caches of Django and SQLAlchemy."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any

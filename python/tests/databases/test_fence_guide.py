@@ -1,7 +1,5 @@
 """Runs the Python code of the page "Fencing with drivers and ORMs", and the models that it links to."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from functools import partial

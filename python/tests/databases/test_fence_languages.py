@@ -7,8 +7,6 @@ Each program in testdata takes a database URL and the names of a multi-lock, and
     deposit  adds 1 to account 1 under the last lock, and prints "accepted", or "stale NAME STORED_TOKEN"
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

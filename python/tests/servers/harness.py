@@ -1,7 +1,5 @@
 """Starts gunicorn, uWSGI and Celery with the applications in this directory, and sends operations to them."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import importlib.util

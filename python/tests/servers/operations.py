@@ -3,8 +3,6 @@
 Workers and the test coordinate through files in the working directory, which works under every concurrency model.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -4,8 +4,6 @@ Arguments: SCHEDULER TRIGGER NAME REPLICA PERIOD START LAG, with times in second
 replaces the scheduler's clock. The replica then starts at START on that clock, and its own clock is LAG behind.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os
