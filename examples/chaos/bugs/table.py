@@ -13,6 +13,7 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 import store
 import workers
@@ -39,7 +40,7 @@ def run(semanode: str, *args: str) -> str:
     with tempfile.TemporaryDirectory() as directory:
         store.create(Path(directory))
         stdout, stderr = start(command, directory).communicate()
-    report = json.loads(stdout) if stdout else {"result": "error", "error": stderr[-200:]}
+    report: dict[str, Any] = json.loads(stdout) if stdout else {"result": "error", "error": stderr[-200:]}
     output = report.get("check", {}).get("output") or []
     result = str(report["result"])
     if result == "failed" and (report["check"]["exitCode"] != 1 or len(output) != 1):  # no work, or a traceback
