@@ -17,7 +17,7 @@ import (
 	"github.com/semanode/sema/internal/testutil/pkitest"
 )
 
-// These tests replace the system's CAs with $SSL_CERT_FILE, which macOS and Windows ignore.
+// These tests replace the system's CAs with $SSL_CERT_FILE.
 
 func writePEM(t *testing.T, data []byte) (path string) {
 	path = filepath.Join(t.TempDir(), "file.pem")
