@@ -191,7 +191,8 @@ func adoptInternalTypes(public map[string]*types.Package) {
 				typ = pointer.Elem()
 			}
 			if field.Exported() && field.Embedded() {
-				adopt(typ, obj.Pkg(), obj.Name()+"."+field.Name())
+				// The name must be unexported, or apidiff would expect to find it in the package's scope.
+				adopt(typ, obj.Pkg(), "embedded "+obj.Name()+"."+field.Name())
 			}
 		}
 	}
