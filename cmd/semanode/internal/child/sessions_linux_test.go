@@ -48,3 +48,15 @@ func TestReusedSessionIDIsDropped(t *testing.T) {
 		}
 	}
 }
+
+// The command line of an exited process is empty, so it cannot show the option -u.
+func TestExitedWrapperStartsNoSession(t *testing.T) {
+	cmd := exec.Command("true")
+	if err := cmd.Run(); err != nil {
+		t.Fatal(err)
+	}
+	exited := process{pid: cmd.Process.Pid, name: "runuser"}
+	if exited.wraps(process{}) {
+		t.Error("the session of a daemon counts as one that runuser has started")
+	}
+}

@@ -73,5 +73,6 @@ func (p process) wraps(leader process) bool {
 	if leader.terminal != 0 {
 		return true
 	}
-	return p.isSu() && !has("-u") && !has("--user") && !has("--session-command")
+	exiting := options == "" // its command line is gone; a session that it started was recorded before the signal
+	return p.isSu() && !exiting && !has("-u") && !has("--user") && !has("--session-command")
 }
