@@ -78,7 +78,8 @@ class Lock:
     so it should call `check`, or use `lost` or the `on_lost` callback. It raises `LockLost` at its end if another client
     may have held the lock in the meantime. A revocation and the end of the maximum hold time are reported in the same
     ways, as `LockRevoked`. If a task learns of these, or of the close of its election or worker, from `check` or
-    `lost`, it can clean up: its cancellation then waits until the end of the current lease.
+    `lost`, it can clean up: its cancellation then waits until the end of the current lease, or until a renewal finds that
+    the lock was released by force.
 
     If a task is cancelled while it waits for `asyncio.to_thread` or `run_in_executor`, its block ends, but the lock stays
     held until that thread returns. Prefer `to_thread`, which also notifies the thread that it must stop.

@@ -329,6 +329,35 @@ async def test_work_that_ignores_a_polled_loss_is_cancelled_when_its_lease_ends(
     assert cleanup.completed
 
 
+@pytest.mark.parametrize(
+    ("holder", "nested"), [(case, False) for case in REVOCATIONS] + [("lock revocation", True)], indirect=["holder"]
+)
+async def test_forced_release_ends_a_postponed_cancellation(holder, nested):
+    cleanup = Cleanup()
+
+    async def work(lock):
+        async with lock if nested else nullcontext():
+            revoke_unnoticed(holder)
+            assert lock.lost
+            try:
+                await forever()
+            finally:
+                await cleanup()
+
+    await holder.start(work)
+    await holder.fake.client().get(holder.lock.name)  # the I/O thread has called all subscribers
+    await run_ready_callbacks()
+    assert not cleanup.began.is_set()
+    holder.fake.lose(holder.lock.name)
+    await holder.fake.client().get(holder.lock.name)
+    await run_ready_callbacks()
+    was_cancelled = cleanup.began.is_set()
+    cleanup.may_end.set()
+    assert was_cancelled
+    await holder.finish()
+    assert cleanup.completed
+
+
 @cases(["lock revocation", "lock loss"])
 async def test_nested_blocks_are_cancelled_together(holder):
     cleanup = Cleanup()

@@ -2,7 +2,8 @@
 
 The cancellation must arrive before the task can notice the loss in any other way. Otherwise the task would enter its
 `finally` clause first, and be cancelled there. It is therefore requested as early as possible, and only once. A task
-that polls can still notice the loss first. Its cancellation then waits until the end of the current lease.
+that polls can still notice the loss first. Its cancellation then waits until the end of the current lease, or until
+the client learns that the cluster has ended the lock.
 """
 
 import asyncio
@@ -30,7 +31,7 @@ class CancelOnLoss:
         self._armed = True
         self._timer: asyncio.TimerHandle | None = None
         lease.cancellers.append(self)
-        lease.ended.subscribe(self._notify)
+        lease.ended.subscribe(self.notify)
 
     @property
     def is_cancelling(self) -> bool:
@@ -45,7 +46,7 @@ class CancelOnLoss:
             self._timer = self.task.get_loop().call_at(until, self._cancel_now)
 
     def cancel(self) -> None:
-        if not self.is_postponed:
+        if self._lease.lapsed or not self.is_postponed:
             self._cancel_now()
 
     def _cancel_now(self) -> None:
@@ -58,7 +59,7 @@ class CancelOnLoss:
         self._armed = False
         if self._timer:
             self._timer.cancel()
-        self._lease.ended.unsubscribe(self._notify)
+        self._lease.ended.unsubscribe(self.notify)
         with suppress(ValueError):  # an earlier call has removed it
             self._lease.cancellers.remove(self)
         if not cancelled:
@@ -66,7 +67,7 @@ class CancelOnLoss:
         remaining = self.task.uncancel()
         return remaining <= self._earlier_cancellations
 
-    def _notify(self) -> None:
+    def notify(self) -> None:
         was_lost = self._lease.ended.result()
         if not was_lost:
             return

@@ -39,10 +39,13 @@ class Canceller(Protocol):
         """Whether a postponed cancellation is pending."""
 
     def postpone(self, until: float) -> None:
-        """Cancel the task at this time of its event loop, and not before. Only the first call counts."""
+        """Cancel the task at this time of its event loop, or earlier if the lease lapses. Only the first call counts."""
 
     def cancel(self) -> None:
         """Cancel the task, at most once. Only the thread of its event loop may call this."""
+
+    def notify(self) -> None:
+        """Schedule `cancel` if the lock is lost. Any thread may call this, once `Lease.ended` is done."""
 
 
 class Lease:
@@ -343,6 +346,9 @@ class Lease:
             self._stall_logged = True
             _log.log(logging.WARNING, "%s", str(self.loss()))
         self.ended.resolve(self._lapsed or self._cutoff is not None)
+        if self._lapsed:  # `ended` notifies only once, and a task may have postponed its cancellation since
+            for canceller in self.cancellers.copy():
+                canceller.notify()
         self._loop.failed.unsubscribe(self._end_without_loop)
 
     def lose(self, cause: NotHeld) -> None:
