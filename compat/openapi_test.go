@@ -132,21 +132,22 @@ func (d *openAPIDiff) compareKeywords(path string, was, now object, inRequest bo
 	}
 }
 
-// compareRequired checks that a request requires nothing new, and that a response still has all that it guaranteed.
+// compareRequired checks that nothing new is required, and that a response still has all that it guaranteed. A response
+// cannot require a new field, because a client of the current document also calls released nodes during an upgrade.
 func (d *openAPIDiff) compareRequired(path string, was, now any, inRequest bool) {
-	all := was
-	subset := now
-	problem := "is now required"
+	d.reportAdded(path, was, now, "is now required")
 	if !inRequest {
-		all = now
-		subset = was
-		problem = "is no longer guaranteed"
+		d.reportAdded(path, now, was, "is no longer guaranteed")
 	}
-	if subset == true && all != true {
+}
+
+// reportAdded reports what the second value of the keyword "required" has, and the first lacks.
+func (d *openAPIDiff) reportAdded(path string, first, second any, problem string) {
+	if second == true && first != true {
 		d.report("%s: it %s", path, problem)
 	}
-	for _, name := range asArray(subset) {
-		if !slices.Contains(asArray(all), name) {
+	for _, name := range asArray(second) {
+		if !slices.Contains(asArray(first), name) {
 			d.report("%s: %v %s", path, name, problem)
 		}
 	}

@@ -48,7 +48,7 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 				`{"id":"n1","raftAddr":"","grpcAddr":"","leader":false,"state":"follower","term":0,"commitIndex":0,"appliedIndex":0,"access":"0123456789abcdef"},` +
 				`{"id":"n2","raftAddr":"","grpcAddr":"","leader":false,"state":"follower","term":0,"commitIndex":0,"appliedIndex":0,"access":"open"},` +
 				`{"id":"n3","raftAddr":"","grpcAddr":"","leader":false,"state":"unreachable","term":0,"commitIndex":0,"appliedIndex":0,"error":"gone"}],` +
-				`"warnings":["access control can be bypassed: clients of n2 have full access to the cluster, because --access-file is set only on n1"],"limitedNames":0,"pausedNames":0,"deadlocksUnknown":"why"}` + "\n",
+				`"warnings":["access control can be bypassed: clients of n2 have full access to the cluster, because --access-file is set only on n1"],"deadlocksUnknown":"why"}` + "\n",
 		},
 		{
 			"benchmark with errors and unfinished cycles",
@@ -74,7 +74,7 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 				"\nfeature level: unknown\ndeadlocks: unknown: why\n",
 			`{"clusterId":"c1","term":0,"commitIndex":0,"nodes":[` +
 				`{"id":"n1","raftAddr":"h1:1","grpcAddr":"h1:2","leader":false,"state":"candidate","term":7,"commitIndex":9,"appliedIndex":8,"room":{"stateBytes":4,"stateLimitBytes":10,"waiting":1,"waitingLimit":100,"diskFreeBytes":5,"diskNeededBytes":6}},` +
-				`{"id":"n2","raftAddr":"h2:1","grpcAddr":"","leader":false,"state":"unreachable","term":0,"commitIndex":0,"appliedIndex":0,"error":"connection refused"}],"limitedNames":0,"pausedNames":0,"deadlocksUnknown":"why"}` + "\n",
+				`{"id":"n2","raftAddr":"h2:1","grpcAddr":"","leader":false,"state":"unreachable","term":0,"commitIndex":0,"appliedIndex":0,"error":"connection refused"}],"deadlocksUnknown":"why"}` + "\n",
 		},
 		{
 			"bootstrapping",
@@ -84,7 +84,7 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 			"cluster -\n\n" +
 				"ID  STATE  TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ERROR  VERSION  SUPPORTS\n" +
 				"\nfeature level: unknown\ndeadlocks: unknown: why\n",
-			`{"clusterId":"","term":0,"commitIndex":0,"nodes":[],"limitedNames":0,"pausedNames":0,"deadlocksUnknown":"why"}` + "\n",
+			`{"clusterId":"","term":0,"commitIndex":0,"nodes":[],"deadlocksUnknown":"why"}` + "\n",
 		},
 		{
 			"two leaders, one of them deposed",
@@ -98,7 +98,7 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 				"\nfeature level: unknown\ndeadlocks: unknown: why\n",
 			`{"clusterId":"c1","term":8,"commitIndex":6,"nodes":[` +
 				`{"id":"n1","raftAddr":"","grpcAddr":"","leader":true,"state":"leader","term":7,"commitIndex":9,"appliedIndex":0},` +
-				`{"id":"n2","raftAddr":"","grpcAddr":"","leader":true,"state":"leader","term":8,"commitIndex":6,"appliedIndex":0}],"limitedNames":0,"pausedNames":0,"deadlocksUnknown":"why"}` + "\n",
+				`{"id":"n2","raftAddr":"","grpcAddr":"","leader":true,"state":"leader","term":8,"commitIndex":6,"appliedIndex":0}],"deadlocksUnknown":"why"}` + "\n",
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
