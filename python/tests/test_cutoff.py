@@ -79,6 +79,30 @@ def test_rejected_renewal_keeps_the_lock_until_its_release(
     assert ended.result().cutoff.reason == "revoked" and network.free("a")
 
 
+async def test_forced_release_after_a_rejected_renewal_cancels_a_polling_task(
+    network: Network, client: semanode.Client, skip_time
+) -> None:
+    with pytest.raises(semanode.LockRevoked, match="another client may hold it"):
+        async with client.lock("a", ttl=HOUR, wind_down=0) as lock:
+            client.revoke("a", lock.token).result()
+            skip_time(1300)
+            assert lock.lost.wait(PATIENCE)  # blocks the loop, so the task reads the loss before it is cancelled
+            client.force_release("a", lock.token).result()
+            skip_time(1300)
+            await asyncio.sleep(PATIENCE)
+            pytest.fail("the task has continued after a renewal was due")
+
+
+def test_rejected_renewal_is_repeated_only_at_the_normal_interval(client: semanode.Client, skip_time) -> None:
+    with pytest.raises(semanode.LockRevoked), client.lock("a", ttl=HOUR) as lock:
+        client.revoke("a", lock.token).result()
+        start = _clock.now()
+        skip_time(1300)
+        assert lock.lost.wait(PATIENCE)
+        renewer = lock._entry().lease._renewer
+        assert on_io_thread(renewer.renew_if_due) > start + 2400  # about a third of the TTL after the rejection
+
+
 def test_error_reports_a_lease_that_ended_after_the_cutoff() -> None:
     fake = FakeCluster()
     with pytest.raises(semanode.LockRevoked, match="lease has ended"), fake.client().lock("a", ttl=60, at_most=600):

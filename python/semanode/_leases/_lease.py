@@ -39,7 +39,7 @@ class Canceller(Protocol):
         """Whether a postponed cancellation is pending."""
 
     def postpone(self, until: float) -> None:
-        """Cancel the task at this time of its event loop, or earlier if the lease lapses. Only the first call counts."""
+        """Cancel the task at this time of its event loop, or at a `notify` after the lapse. Only the first call counts."""
 
     def cancel(self) -> None:
         """Cancel the task, at most once. Only the thread of its event loop may call this."""
@@ -76,7 +76,8 @@ class Lease:
     _ended_by: NotHeld | None = None
     """The response which has shown that the cluster no longer has the lock."""
     _cutoff: CutoffReason | None = None
-    """Why the holder must stop although its lease is still valid. Renewal continues until it is rejected."""
+    """Why the holder must stop although its lease is still valid. Renewal continues, to use the grace
+    period and to detect a forced release."""
     _maximum = math.inf
     """The time of `_clock.now` at which the maximum hold time ends."""
     _jobs: tuple[Future[Any], ...] = ()
@@ -313,7 +314,7 @@ class Lease:
         elif isinstance(error, RenewalRejected):  # the lock stays held until the holder releases it or the lease ends
             self._renewer.state.error = None
             self.note_cutoff(Cutoff(error.reason))
-            self._stop_renewal()
+            self._renew_or_expire()
         elif isinstance(error, NotHeld):
             self.lose(error)
         elif error:

@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from semanode._backend import Attempt, Backend, Renewal, Request
-from semanode._errors import OutcomeUnknown, Unavailable
+from semanode._errors import OutcomeUnknown, RenewalRejected, Unavailable
 from semanode._leases import _creation
 from semanode._leases._deadline import Deadline
 from semanode._model import Hold
@@ -103,6 +103,8 @@ class Renewer:
         within = max(self._ttl, _timeouts.MAX_TRY_TIME)
         try:
             hold = await self._backend.renew(self._request.name, self.grant.hold.token, within, self.state)
+        except RenewalRejected as error:  # an early retry would be rejected too
+            self.state.error = error
         except Exception as error:
             self._retry_soon(error)
         else:
