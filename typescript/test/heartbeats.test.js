@@ -74,8 +74,9 @@ class Cluster {
     this.acquires.push({ at: now(), node, connection, retry: fields.retry === true, isLong: isLong(fields) });
   }
 
+  /** The repeated acquires, without their connections: to print those, a failed assertion would use up the memory. */
   get repeats() {
-    return this.acquires.filter(({ retry }) => retry);
+    return this.acquires.filter(({ retry }) => retry).map(({ at, node }) => ({ at, node }));
   }
 }
 
