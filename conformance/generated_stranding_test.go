@@ -9,6 +9,7 @@ import (
 
 	"github.com/semanode/sema/conformance/internal/judge"
 	"github.com/semanode/sema/conformance/internal/schedule"
+	"github.com/semanode/sema/conformance/protocol"
 	"github.com/semanode/sema/internal/network/proxy"
 )
 
@@ -44,6 +45,9 @@ func (s *subject) strand(c *client, name string, plan schedule.Stranding) {
 	}})()
 	delay := proxy.Fault{Responses: proxy.Delay, Latency: plan.Latency, AfterRequest: name}
 	opts := options{ttl: plan.TTL, owner: marked}
+	if s.driver.Supports(protocol.FeatureWindDown) && !hasLongWindDown(s.config) {
+		opts.windDown = time.Millisecond // the default would hide a lease that starts only slightly too late
+	}
 
 	var holder *acquisition
 	switch plan.Lease {
