@@ -140,7 +140,7 @@ func TestIsolateNamesBlockingReservation(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err := sema.Isolate(ctx, svc, "job", "me", workFor(svc.script, 0), notifying(svc.script))
-		if held := new(sema.HeldError); !errors.As(err, &held) || held.Info.Name != "pool" {
+		if held, ok := errors.AsType[*sema.HeldError](err); !ok || held.Info.Name != "pool" {
 			t.Errorf("got %v, want a HeldError for pool", err)
 		}
 		svc.expect(t, "0s wait", `0s notify: "pool" is reserved for worker-7, which is waiting for "env"; waiting at queue position 1`)

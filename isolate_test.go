@@ -422,8 +422,7 @@ func TestIsolateDeadlineErrorNamesHolder(t *testing.T) {
 				defer cancel()
 				svc := tc.svc(ctx, newScript())
 				_, err := sema.Isolate(ctx, svc, "job", "me", workFor(newScript(), 0), sema.IsolateOptions{SleepBetweenAttempts: tc.sleep})
-				var heldErr *sema.HeldError
-				if !errors.As(err, &heldErr) || heldErr.Info.Owner != "worker-7" || heldErr.Info.Name != "job" || !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, sema.ErrOutcomeUnknown) {
+				if heldErr, ok := errors.AsType[*sema.HeldError](err); !ok || heldErr.Info.Owner != "worker-7" || heldErr.Info.Name != "job" || !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, sema.ErrOutcomeUnknown) {
 					t.Errorf("got %v, want it held by worker-7 until the deadline", err)
 				}
 			})

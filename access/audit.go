@@ -34,7 +34,7 @@ type denialKey struct{ identity, host, right string }
 
 // rightOf returns the missing permission, or "" if the denial has another cause.
 func rightOf(err error) string {
-	if denied := (*sema.DeniedError)(nil); errors.As(err, &denied) {
+	if denied, ok := errors.AsType[*sema.DeniedError](err); ok {
 		return denied.Right
 	}
 	return ""

@@ -214,8 +214,7 @@ func TestSpend(t *testing.T) {
 					got++
 				}
 			}
-			var limit *sema.LimitError
-			if got != want || !errors.As(err, &limit) || limit.RetryAfter <= 0 || limit.Most != 10 {
+			if limit, ok := errors.AsType[*sema.LimitError](err); got != want || !ok || limit.RetryAfter <= 0 || limit.Most != 10 {
 				t.Errorf("%d calls, want %d: %v", got, want, err)
 			}
 		}

@@ -715,8 +715,7 @@ func TestLockFailsImmediatelyAtWaiterCapacity(t *testing.T) {
 		_, locked := c.Lock(withTimeout(t, testutil.Timeout), "a", client.LockOptions{})
 		_, waited := c.AcquireWait(withTimeout(t, testutil.Timeout), "a", "me", timeout, nil)
 		for what, err := range map[string]error{"Lock": locked, "AcquireWait": waited} {
-			var full *sema.FullError
-			if !errors.As(err, &full) || !errors.Is(err, sema.ErrLimit) || errors.Is(err, sema.ErrOutcomeUnknown) {
+			if _, ok := errors.AsType[*sema.FullError](err); !ok || !errors.Is(err, sema.ErrLimit) || errors.Is(err, sema.ErrOutcomeUnknown) {
 				t.Errorf("%s: %v", what, err)
 			}
 		}

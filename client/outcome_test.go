@@ -67,8 +67,7 @@ func TestUnreachableClusterReturnsNoLeaderError(t *testing.T) {
 		for what, call := range calls {
 			all.Go(func() {
 				err := call(ctx)
-				var noLeader *client.NoLeaderError
-				if !errors.As(err, &noLeader) || !errors.Is(err, sema.ErrNoLeader) || !errors.Is(err, context.DeadlineExceeded) ||
+				if _, ok := errors.AsType[*client.NoLeaderError](err); !ok || !errors.Is(err, sema.ErrNoLeader) || !errors.Is(err, context.DeadlineExceeded) ||
 					errors.Is(err, sema.ErrOutcomeUnknown) {
 					t.Errorf("%s: got %v, want a NoLeaderError", what, err)
 					return

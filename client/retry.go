@@ -109,8 +109,8 @@ func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent
 		t.recordWaitFailure(n, err, sent)
 	}
 	t.tried = append(t.tried, n)
-	var notLeader *sema.NotLeaderError
-	if action != tryLeader || !errors.As(err, &notLeader) {
+	notLeader, ok := errors.AsType[*sema.NotLeaderError](err)
+	if action != tryLeader || !ok {
 		t.nodes.failed(n, !sent, t.hangPenalty(ctx, err, sent))
 		return false, nil
 	}

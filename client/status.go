@@ -36,7 +36,7 @@ func (c *caller) Status(ctx context.Context, req wire.StatusRequest) (sema.Clust
 	if span != nil {
 		wire.EndCall(span, err)
 	}
-	if failed := (*NoLeaderError)(nil); errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*NoLeaderError](err); ok {
 		failed.Cause = apierror.WithKind(errNoStatus, failed.Cause)
 	}
 	if err != nil {

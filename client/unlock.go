@@ -105,8 +105,8 @@ func reportsLoss(ctx context.Context, err error) bool {
 }
 
 func triedNoNode(err error) bool {
-	var noLeader *NoLeaderError
-	return errors.As(err, &noLeader) && len(noLeader.Endpoints) == 0
+	noLeader, ok := errors.AsType[*NoLeaderError](err)
+	return ok && len(noLeader.Endpoints) == 0
 }
 
 // tryToFinish releases, undoes or detaches the lock, and retries until ctx is done. It reports whether the result is final.

@@ -33,8 +33,7 @@ func TestLeaderGrantsAndFollowerRedirects(t *testing.T) {
 			t.Fatalf("got token %d, want more than %d", second.Token, first.Token)
 		}
 		_, err := h.follower().Acquire(ctx, "job", "carol", time.Second)
-		var notLeader *sema.NotLeaderError
-		if !errors.As(err, &notLeader) || notLeader.Leader.ID != leader.ID() {
+		if notLeader, ok := errors.AsType[*sema.NotLeaderError](err); !ok || notLeader.Leader.ID != leader.ID() {
 			t.Fatalf("acquire on a follower: got %v, want a NotLeaderError with the leader", err)
 		}
 	})

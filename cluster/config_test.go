@@ -43,8 +43,7 @@ func TestValidateReportsAllErrors(t *testing.T) {
 func TestOpenNamesConfigFields(t *testing.T) {
 	_, err := cluster.Open(t.Context(), cluster.Config{ID: "a b", RaftAddr: ":7373", GRPCAddr: ":7362", MaxConns: -1,
 		WaiterGrace: -1, LogStore: "tape", Peers: []cluster.Peer{{ID: "n1"}}, Join: []string{"nowhere"}})
-	var invalid *sema.InvalidError
-	if !errors.As(err, &invalid) || invalid.Field != "id" {
+	if invalid, ok := errors.AsType[*sema.InvalidError](err); !ok || invalid.Field != "id" {
 		t.Fatalf("got %v, want an InvalidError for id", err)
 	}
 	for field := range strings.FieldsSeq("ID DataDir RaftAddr GRPCAddr MaxConns WaiterGrace LogStore Peers Join TLS PeerTLS Insecure") {

@@ -165,7 +165,7 @@ func TestIsolateAndHeldErrorReportDeadlock(t *testing.T) {
 			_, isolateErr := sema.Isolate(ctx, c, "a", "me", func(context.Context, sema.Info) (any, error) { return nil, nil },
 				sema.IsolateOptions{Notify: func(line string) { lines = append(lines, line) }})
 			for _, err := range []error{lockErr, isolateErr} {
-				if held := (*sema.HeldError)(nil); !errors.As(err, &held) || held.Deadlock == nil || !strings.Contains(err.Error(), want) {
+				if held, ok := errors.AsType[*sema.HeldError](err); !ok || held.Deadlock == nil || !strings.Contains(err.Error(), want) {
 					t.Errorf("got %v, want a HeldError with the deadlock", err)
 				}
 			}

@@ -86,9 +86,8 @@ func TestFullClusterRejectsOnlyNewLocks(t *testing.T) {
 		}
 
 		backend := leader.Backend()
-		var full *sema.FullError
 		_, err := backend.Acquire(ctx, wire.AcquireRequest{Name: "new", Owner: "o", Timeout: time.Hour})
-		if !errors.As(err, &full) || full.Most != 200_000 || full.Used < 190_000 || full.Used > 200_000 || full.Advice == "" {
+		if full, ok := errors.AsType[*sema.FullError](err); !ok || full.Most != 200_000 || full.Used < 190_000 || full.Used > 200_000 || full.Advice == "" {
 			t.Errorf("acquire of a new lock: got %#v, %v, want a FullError near 200 kB", full, err)
 		}
 		within, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -298,8 +297,7 @@ func TestOneClientGetsHalfTheCapacity(t *testing.T) {
 			}
 			_, err = greedy.Acquire(ctx, fmt.Sprintf("job/%d", n), "greedy", time.Hour)
 		}
-		var full *sema.FullError
-		if !errors.As(err, &full) || full.Most != 250_000 || full.Used < full.Most || !strings.Contains(full.Advice, "--prefix job/") {
+		if full, ok := errors.AsType[*sema.FullError](err); !ok || full.Most != 250_000 || full.Used < full.Most || !strings.Contains(full.Advice, "--prefix job/") {
 			t.Fatalf("after %d locks: got %#v, %v, want a FullError for the client's share", n, full, err)
 		}
 		acquire(t, other, "other", "other", time.Hour)

@@ -89,11 +89,10 @@ func TestNameQuotaCountsWaitingMultiLocks(t *testing.T) {
 		}
 		wantRejected := func(when string) {
 			t.Helper()
-			var limit *sema.LimitError
 			_, err := c.WithTerms(also("e")).(sema.Waiter).AcquireWait(ctx, "gate", "me", time.Hour, func(sema.Place) {
 				t.Errorf("%s: a multi-lock with a sixth name was queued", when)
 			})
-			if !errors.As(err, &limit) || limit.Most != 5 {
+			if limit, ok := errors.AsType[*sema.LimitError](err); !ok || limit.Most != 5 {
 				t.Errorf("%s: multi-lock with a sixth name: got %v, want the limit of 5", when, err)
 			}
 			if _, err := c.Acquire(ctx, "e", "me", time.Hour); !errors.Is(err, sema.ErrLimit) {

@@ -107,7 +107,7 @@ func TestCutOffLockIsReclaimedAtItsDeadline(t *testing.T) {
 			time.Sleep(renewable)
 			_, err := c.TouchToken(t.Context(), "a", held.Token)
 			for _, err := range []error{err, renew().Err} {
-				if cutoff := new(sema.CutoffError); !errors.As(err, &cutoff) || cutoff.Reason != reason {
+				if cutoff, ok := errors.AsType[*sema.CutoffError](err); !ok || cutoff.Reason != reason {
 					t.Errorf("after the cutoff: got %v, want a CutoffError", err)
 				}
 			}

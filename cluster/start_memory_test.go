@@ -50,8 +50,7 @@ func TestStartFailsIfStateExceedsMemory(t *testing.T) {
 					t.Error("Close failed")
 				}
 			}
-			var limitErr *fsm.MemoryLimitError
-			if !errors.As(err, &limitErr) || !strings.Contains(err.Error(), "not enough memory: the state needs ") || !strings.Contains(err.Error(), "max-memory") || strings.Contains(err.Error(), "damaged") {
+			if limitErr, ok := errors.AsType[*fsm.MemoryLimitError](err); !ok || !strings.Contains(err.Error(), "not enough memory: the state needs ") || !strings.Contains(err.Error(), "max-memory") || strings.Contains(err.Error(), "damaged") {
 				t.Fatalf("got %v, want a MemoryLimitError with the fix", err)
 			}
 			t.Log(err)

@@ -88,8 +88,8 @@ func TestAdvanceLockAcceptsOnlyExclusiveLocks(t *testing.T) {
 					if !slices.Equal(names, c.names) {
 						t.Errorf("names %q, %v; want %q", names, err, c.names)
 					}
-					var invalid *sema.InvalidError
-					namesThePart := errors.As(err, &invalid) && invalid.Value == c.rejected
+					invalid, ok := errors.AsType[*sema.InvalidError](err)
+					namesThePart := ok && invalid.Value == c.rejected
 					if c.rejected != "" && !namesThePart {
 						t.Errorf("error %v, want ErrInvalid for %q", err, c.rejected)
 					}

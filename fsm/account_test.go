@@ -74,8 +74,7 @@ func TestAccountQuotasAreEnforced(t *testing.T) {
 	}
 	rejected := func(r fsm.Result, want uint64) {
 		t.Helper()
-		var limit *sema.LimitError
-		if !errors.As(r.Err, &limit) || limit.Most != want || !errors.Is(r.Err, sema.ErrLimit) {
+		if limit, ok := errors.AsType[*sema.LimitError](r.Err); !ok || limit.Most != want || !errors.Is(r.Err, sema.ErrLimit) {
 			t.Errorf("got %+v, %v, want the limit %d", r.Info, r.Err, want)
 		}
 	}

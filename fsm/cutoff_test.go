@@ -25,8 +25,7 @@ func expectCutoff(t *testing.T, r fsm.Result, reason sema.CutoffReason, at, in t
 
 func expectRejectedRenewal(t *testing.T, r fsm.Result, reason sema.CutoffReason) {
 	t.Helper()
-	var cutoff *sema.CutoffError
-	if !errors.As(r.Err, &cutoff) || cutoff.Reason != reason || !errors.Is(r.Err, sema.ErrNotHeld) {
+	if cutoff, ok := errors.AsType[*sema.CutoffError](r.Err); !ok || cutoff.Reason != reason || !errors.Is(r.Err, sema.ErrNotHeld) {
 		t.Fatalf("got error %v, want a CutoffError with reason %v", r.Err, reason)
 	}
 }

@@ -269,9 +269,8 @@ func TestEntryOverMemoryLimitStopsMachine(t *testing.T) {
 			if err := apply(m, fsm.Batch{Stamp: at(time.Second), Commands: []fsm.Command{{Kind: fsm.Query, Name: "a"}}}); err != nil {
 				t.Fatalf("entry that uses no memory: %v", err)
 			}
-			var limitErr *fsm.MemoryLimitError
 			err := apply(m, fsm.Batch{Stamp: at(time.Second), Commands: []fsm.Command{acquire("c", 0, 0)}})
-			if !errors.As(err, &limitErr) || limitErr.Needed != m.Bytes() || !errors.Is(m.Err(), limitErr) {
+			if limitErr, ok := errors.AsType[*fsm.MemoryLimitError](err); !ok || limitErr.Needed != m.Bytes() || !errors.Is(m.Err(), limitErr) {
 				t.Errorf("got %v and Err %v, want a MemoryLimitError from both", err, m.Err())
 			}
 		})

@@ -269,7 +269,7 @@ func TestTryLockOneOfAdmitsConcurrentCallers(t *testing.T) {
 		}
 		wg.Wait()
 		_, err := p.operator.TryLockOneOf(t.Context(), rigQueue, p.names, client.LockOptions{})
-		if held := (*sema.HeldError)(nil); !errors.As(err, &held) || held.Cause != nil || !slices.Contains(p.names, held.Info.Name) {
+		if held, ok := errors.AsType[*sema.HeldError](err); !ok || held.Cause != nil || !slices.Contains(p.names, held.Info.Name) {
 			t.Errorf("a try on a full pool returned %v", err)
 		}
 		p.wantFree(rigQueue)
@@ -283,7 +283,7 @@ func TestTryLockOneOfDoesNotOvertakeWaiter(t *testing.T) {
 		for _, limit := range []time.Duration{3 * time.Second, time.Second} { // the second try sees that the head has renewed
 			began := time.Now()
 			_, err := p.operator.TryLockOneOf(t.Context(), rigQueue, []string{p.names[0], "free"}, client.LockOptions{})
-			if held := (*sema.HeldError)(nil); !errors.As(err, &held) || held.Cause != nil || time.Since(began) > limit {
+			if held, ok := errors.AsType[*sema.HeldError](err); !ok || held.Cause != nil || time.Since(began) > limit {
 				t.Errorf("got %v after %v of virtual time, want a refusal within %v", err, time.Since(began), limit)
 			}
 		}

@@ -618,8 +618,7 @@ func TestRateLimitRejectsExcessRequests(t *testing.T) {
 		rejected := 0
 		for range 10 {
 			err := wire.ErrorFromStatus(namedCalls["Get"](testContext(t), client, "a"))
-			var limit *sema.LimitError
-			if errors.As(err, &limit) && limit.RetryAfter > 0 && limit.RetryAfter <= time.Second {
+			if limit, ok := errors.AsType[*sema.LimitError](err); ok && limit.RetryAfter > 0 && limit.RetryAfter <= time.Second {
 				rejected++
 			} else if !errors.Is(err, sema.ErrNotFound) {
 				t.Error(err)

@@ -93,8 +93,8 @@ func TestJoinedValidationErrorsRoundTrip(t *testing.T) {
 	got := sendError(t, err)
 	var texts []string
 	for _, violation := range got.(interface{ Unwrap() []error }).Unwrap() {
-		var invalid *sema.InvalidError
-		if !errors.As(violation, &invalid) {
+		invalid, ok := errors.AsType[*sema.InvalidError](violation)
+		if !ok {
 			t.Fatalf("%v is not an InvalidError", violation)
 		}
 		texts = append(texts, fmt.Sprintf("%s=%q", invalid.Field, invalid.Value))
@@ -102,17 +102,15 @@ func TestJoinedValidationErrorsRoundTrip(t *testing.T) {
 	if want := `name="a\nb" owner="" timeout="0s" name=""`; strings.Join(texts, " ") != want {
 		t.Errorf("got %q, want %q", texts, want)
 	}
-	var one *sema.InvalidError
-	if !errors.As(sendError(t, sema.ValidateTimeout(0)), &one) || *one != *sema.ValidateTimeout(0).(*sema.InvalidError) {
+	if one, ok := errors.AsType[*sema.InvalidError](sendError(t, sema.ValidateTimeout(0))); !ok || *one != *sema.ValidateTimeout(0).(*sema.InvalidError) {
 		t.Errorf("a single error came back as %+v", one)
 	}
 }
 
 func TestLeaderHintRoundTrips(t *testing.T) {
 	for _, leader := range []sema.Leader{{}, {ID: "n2", RaftAddr: "10.0.0.2:7500", GRPCAddr: "10.0.0.2:7400"}, {ID: "n2"}} {
-		var notLeader *sema.NotLeaderError
 		err := sendError(t, fmt.Errorf("acquire: %w", &sema.NotLeaderError{Leader: leader}))
-		if !errors.As(err, &notLeader) || notLeader.Leader != leader {
+		if notLeader, ok := errors.AsType[*sema.NotLeaderError](err); !ok || notLeader.Leader != leader {
 			t.Errorf("%+v came back as %v", leader, err)
 		}
 	}

@@ -107,8 +107,7 @@ func TestCallIsForwardedOnlyOnce(t *testing.T) {
 		one.follow("n2", two.addr)
 		two.follow("n1", one.addr) // each node considers the other the leader
 		_, err := one.client.Acquire(testContext(t), acquireA())
-		var notLeader *sema.NotLeaderError
-		if !errors.As(wire.ErrorFromStatus(err), &notLeader) || notLeader.Leader.ID != "n1" {
+		if notLeader, ok := errors.AsType[*sema.NotLeaderError](wire.ErrorFromStatus(err)); !ok || notLeader.Leader.ID != "n1" {
 			t.Errorf("got %v, want the second node's NotLeaderError", err)
 		}
 		if a, b := len(one.Requests()), len(two.Requests()); a != 1 || b != 1 {
@@ -234,8 +233,7 @@ func TestFollowerWithoutPeersReturnsLeaderHint(t *testing.T) {
 		follower := serve(t, "n2", nil)
 		follower.follow("n1", "10.0.0.1:7500")
 		_, err := follower.client.Acquire(testContext(t), acquireA())
-		var notLeader *sema.NotLeaderError
-		if !errors.As(wire.ErrorFromStatus(err), &notLeader) || notLeader.Leader.GRPCAddr != "clients.of.n1:1" {
+		if notLeader, ok := errors.AsType[*sema.NotLeaderError](wire.ErrorFromStatus(err)); !ok || notLeader.Leader.GRPCAddr != "clients.of.n1:1" {
 			t.Errorf("got %v", err)
 		}
 	})

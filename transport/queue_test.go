@@ -160,8 +160,7 @@ func TestNumberOfListedWaitersIsLimited(t *testing.T) {
 		ctx := testContext(t)
 		expectInvalid := func(what string, err error) {
 			t.Helper()
-			var invalid *sema.InvalidError
-			if !errors.As(wire.ErrorFromStatus(err), &invalid) || invalid.Field != "line" {
+			if invalid, ok := errors.AsType[*sema.InvalidError](wire.ErrorFromStatus(err)); !ok || invalid.Field != "line" {
 				t.Errorf("%s: got %v, want an InvalidError for the field line", what, err)
 			}
 		}

@@ -72,8 +72,7 @@ func TestUnknownLockOptionIsRejected(t *testing.T) {
 						"multiplexed Acquire": exchange(&semav1.Call{Request: &semav1.Call_Acquire{Acquire: acquireWith(terms)}}),
 						"multiplexed Wait":    exchange(&semav1.Call{Request: &semav1.Call_Wait{Wait: waitWith(terms)}}),
 					} {
-						var invalid *sema.InvalidError
-						if status.Code(err) != codes.InvalidArgument || !errors.As(wire.ErrorFromStatus(err), &invalid) ||
+						if invalid, ok := errors.AsType[*sema.InvalidError](wire.ErrorFromStatus(err)); status.Code(err) != codes.InvalidArgument || !ok ||
 							invalid.Field != field || invalid.Value != fmt.Sprint("unknown field ", number) {
 							t.Errorf("%s at %s, %s in %s: got %v, want an InvalidError for field %d", method, node.id, kind, field, err, number)
 						}

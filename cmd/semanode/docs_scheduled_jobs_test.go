@@ -36,8 +36,7 @@ func TestDocumentedScheduledJobs(t *testing.T) {
 		cmd.Stdin = theirs
 		out, err := cmd.CombinedOutput() // cron would mail this output
 		theirs.Close()
-		var exit *exec.ExitError
-		if err != nil && !errors.As(err, &exit) {
+		if _, ok := errors.AsType[*exec.ExitError](err); err != nil && !ok {
 			t.Fatal(err)
 		}
 		return string(out), cmd.ProcessState.ExitCode()

@@ -53,7 +53,7 @@ func awaitLog(t *testing.T, container, text string) string {
 func shell(t *testing.T, line string) (string, int) {
 	t.Helper()
 	out, err := exec.Command("bash", "-euc", line).CombinedOutput()
-	if exit := (*exec.ExitError)(nil); err != nil && !errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); err != nil && !ok {
 		t.Fatal(err)
 	} else if err != nil {
 		return string(out), exit.ExitCode()

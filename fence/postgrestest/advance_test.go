@@ -136,8 +136,8 @@ func TestAdvanceAfterAStaleRead(t *testing.T) {
 }
 
 func lostRace(err error) bool {
-	var pgErr *pgconn.PgError
-	return errors.As(err, &pgErr) && pgErr.Code == "40001" && !errors.Is(err, fence.ErrStale)
+	pgErr, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && pgErr.Code == "40001" && !errors.Is(err, fence.ErrStale)
 }
 
 // While one transaction is between its check and its write, others wait. That holds even for the first

@@ -22,8 +22,7 @@ func TestAdvanceFuncComparesTokens(t *testing.T) {
 			testutil.Must(t, l.commitToken(t.Context(), held(token, "b")))
 		}
 		err := l.commitToken(t.Context(), held(highest-1, "c", "b", "a"))
-		var stale *fence.StaleError
-		if !errors.As(err, &stale) || *stale != (fence.StaleError{Name: "b", Token: highest - 1, StoredToken: highest}) {
+		if stale, ok := errors.AsType[*fence.StaleError](err); !ok || *stale != (fence.StaleError{Name: "b", Token: highest - 1, StoredToken: highest}) {
 			t.Errorf("got %#v", err)
 		}
 		wantNumber(t, db, "SELECT count(*) FROM sema_fence", 1)

@@ -113,8 +113,7 @@ func TestAdvanceLockReportsBothTokens(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, db database) {
 		testutil.Must(t, db.commitToken(lockOf(41, "b")))
 		err := db.commitToken(lockOf(3, "c", "b", "a"))
-		var stale *fence.StaleError
-		if !errors.As(err, &stale) || *stale != (fence.StaleError{Name: "b", Token: 3, StoredToken: 41}) {
+		if stale, ok := errors.AsType[*fence.StaleError](err); !ok || *stale != (fence.StaleError{Name: "b", Token: 3, StoredToken: 41}) {
 			t.Fatalf("got %#v", err)
 		}
 		wantMessage(t, err, `token 3 for "b"`, "has token 41", "Another client", "docs/troubleshooting.md#stale-tokens")

@@ -91,9 +91,8 @@ func isNotLeader(err error) (*sema.NotLeaderError, bool) {
 	if err == nil {
 		return nil, false
 	}
-	var notLeader *sema.NotLeaderError
-	ok := errors.As(err, &notLeader) && !errors.Is(err, sema.ErrOutcomeUnknown)
-	return notLeader, ok
+	notLeader, ok := errors.AsType[*sema.NotLeaderError](err)
+	return notLeader, ok && !errors.Is(err, sema.ErrOutcomeUnknown)
 }
 
 // nextLeader waits until the deadline for a leader other than failed. If resend is not nil, the request

@@ -89,7 +89,7 @@ func (n *Node) Advance(d time.Duration) {
 		n.ahead = before + step
 		for _, h := range renewed {
 			r := n.command(fsm.Command{Kind: fsm.Touch, Name: h.Name, Token: h.Token}) // has no effect on released locks
-			if cut := (*sema.CutoffError)(nil); errors.As(r.Err, &cut) {
+			if cut, ok := errors.AsType[*sema.CutoffError](r.Err); ok {
 				n.renewed[h.Token].Interrupt(cut.Reason.Err())
 			} else if r.Info.Cutoff().Reason == sema.Revoked {
 				n.renewed[h.Token].Interrupt(sema.ErrRevoked)

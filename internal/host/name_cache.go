@@ -116,8 +116,8 @@ func (c *nameCache) finishLookup(name *cachedName, addrs []string, err error) {
 	name.pending.err = err
 	close(name.pending.done)
 	name.pending = nil
-	var dnsErr *net.DNSError
-	notFound := errors.As(err, &dnsErr) && dnsErr.IsNotFound
+	dnsErr, ok := errors.AsType[*net.DNSError](err)
+	notFound := ok && dnsErr.IsNotFound
 	switch {
 	case err == nil:
 		*name = cachedName{addrs: addrs}

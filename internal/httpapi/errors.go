@@ -83,8 +83,7 @@ func errorResponse(err error) response {
 			}
 		}
 	}
-	var invalid *sema.InvalidError
-	if details.Code == "INVALID" && errors.As(err, &invalid) {
+	if invalid, ok := errors.AsType[*sema.InvalidError](err); ok && details.Code == "INVALID" {
 		details.Field = cmp.Or(fieldNames[invalid.Field], invalid.Field)
 	}
 	var renewal *sema.CutoffError

@@ -32,8 +32,7 @@ func FuzzUnderHeader(tf *testing.F) {
 	f.Fuzz(func(t *testing.T, header string) {
 		under, err := parse(header)
 		if err != nil {
-			var invalid *sema.InvalidError
-			if !errors.As(err, &invalid) || invalid.Field != underHeader {
+			if invalid, ok := errors.AsType[*sema.InvalidError](err); !ok || invalid.Field != underHeader {
 				t.Fatalf("got %v, want an InvalidError for the header", err)
 			}
 			return

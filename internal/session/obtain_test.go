@@ -307,8 +307,7 @@ func TestObtainWithoutWaitReturnsHeldError(t *testing.T) {
 		want := waitRequest
 		want.Wait = false
 		got := <-obtain(t.Context(), s, want)
-		var held *sema.HeldError
-		if !errors.As(got.err, &held) || held.Info.Owner != "other" || held.Info.Token != 1 || held.Cause != nil {
+		if held, ok := errors.AsType[*sema.HeldError](got.err); !ok || held.Info.Owner != "other" || held.Info.Token != 1 || held.Cause != nil {
 			t.Errorf("got %+v, want a HeldError with the holder", got)
 		}
 		expectHolder(t, node, "other")

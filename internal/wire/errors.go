@@ -75,8 +75,7 @@ func errorDetail(code semav1.ErrorCode, err error) *semav1.ErrorDetail {
 		detail.Violations = append(detail.Violations,
 			&semav1.FieldViolation{Field: fitText(v.Field), Value: fitText(v.Value), Limit: fitText(v.Limit)})
 	}
-	var notLeader *sema.NotLeaderError
-	if errors.As(err, &notLeader) && notLeader.Leader.ID != "" {
+	if notLeader, ok := errors.AsType[*sema.NotLeaderError](err); ok && notLeader.Leader.ID != "" {
 		detail.Leader = &semav1.Leader{Id: notLeader.Leader.ID, RaftAddr: notLeader.Leader.RaftAddr, GrpcAddr: notLeader.Leader.GRPCAddr}
 	}
 	if limit, ok := errors.AsType[*sema.LimitError](err); ok {

@@ -28,8 +28,8 @@ func validatePrefix(field, value string) error {
 	if err == nil { // errors.As would allocate
 		return nil
 	}
-	var invalid *sema.InvalidError
-	if !errors.As(err, &invalid) {
+	invalid, ok := errors.AsType[*sema.InvalidError](err)
+	if !ok {
 		return err
 	}
 	renamed := *invalid

@@ -64,7 +64,7 @@ func newSemaOverHTTP(_ context.Context, c *httpConn, worker int) (load.Locker, e
 func (l *semaOverHTTP) TryAcquire(ctx context.Context, name string) (bool, error) {
 	var got struct{ Token string }
 	err := l.post(ctx, "/v1/acquire", map[string]string{"name": name, "owner": l.owner}, &got)
-	if rejected := (*statusError)(nil); errors.As(err, &rejected) && rejected.status == http.StatusConflict {
+	if rejected, ok := errors.AsType[*statusError](err); ok && rejected.status == http.StatusConflict {
 		return false, nil
 	}
 	l.token = got.Token

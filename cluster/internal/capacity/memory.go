@@ -49,8 +49,8 @@ func (m Memory) StartLimit() uint64 { return m.total() / 100 * startShare }
 
 // Explain adds the fix to an error caused by a lack of memory. It returns other errors unchanged.
 func (m Memory) Explain(err error) error {
-	var tooLarge *fsm.MemoryLimitError
-	if !errors.As(err, &tooLarge) {
+	tooLarge, ok := errors.AsType[*fsm.MemoryLimitError](err)
+	if !ok {
 		return err
 	}
 	return fmt.Errorf("not enough memory: the state needs at least %s but may use only %s, which is %d%% of %s. "+

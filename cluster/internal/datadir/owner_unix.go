@@ -21,7 +21,7 @@ func explainPermission(dir string, err error) error {
 	}
 	self := os.Geteuid()
 	path := dir
-	if at := (*fs.PathError)(nil); errors.As(err, &at) {
+	if at, ok := errors.AsType[*fs.PathError](err); ok {
 		path = at.Path
 	}
 	for ; ; path = filepath.Dir(path) { // find the nearest existing path that another user owns

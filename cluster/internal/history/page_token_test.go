@@ -25,8 +25,7 @@ func FuzzPageToken(tf *testing.F) {
 		}
 		got, err := parseKey(text)
 		if err != nil {
-			var invalid *sema.InvalidError
-			if !errors.As(err, &invalid) || invalid.Field != "page_token" {
+			if invalid, ok := errors.AsType[*sema.InvalidError](err); !ok || invalid.Field != "page_token" {
 				t.Errorf("got %v, want an InvalidError for the page token", err)
 			}
 			return

@@ -222,7 +222,6 @@ type statusError int
 func (e statusError) Error() string { return "HTTP status " + strconv.Itoa(int(e)) }
 
 func statusCode(err error) int {
-	var status statusError
-	errors.As(err, &status)
+	status, _ := errors.AsType[statusError](err)
 	return int(status)
 }

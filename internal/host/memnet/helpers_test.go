@@ -125,8 +125,8 @@ func expectSilence(t *testing.T, c net.Conn) {
 }
 
 func isTimeout(err error) bool {
-	var timeout net.Error
-	return errors.As(err, &timeout) && timeout.Timeout()
+	timeout, ok := errors.AsType[net.Error](err)
+	return ok && timeout.Timeout()
 }
 
 // readError returns the error of the next Read, which must return no data.

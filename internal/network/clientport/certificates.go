@@ -107,8 +107,8 @@ func (l *expiryLog) allow(warning expiryWarning) bool {
 
 // rejectedCertificateFields returns the log fields of the certificate that a handshake rejected, if there is one.
 func rejectedCertificateFields(handshakeErr error) []any {
-	var rejected *tls.CertificateVerificationError
-	if !errors.As(handshakeErr, &rejected) || len(rejected.UnverifiedCertificates) == 0 {
+	rejected, ok := errors.AsType[*tls.CertificateVerificationError](handshakeErr)
+	if !ok || len(rejected.UnverifiedCertificates) == 0 {
 		return nil
 	}
 	return certificateFields(rejected.UnverifiedCertificates[0])

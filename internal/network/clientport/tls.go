@@ -111,8 +111,8 @@ const hangupBytes = 64 << 10
 // unread would reset it, and the client would see a broken pipe instead of the alert that explains the
 // rejection.
 func awaitHangup(raw net.Conn, handshakeErr error) {
-	var plain tls.RecordHeaderError
-	unknownProtocol := errors.As(handshakeErr, &plain) && !isPlainHTTP(handshakeErr)
+	_, notTLS := errors.AsType[tls.RecordHeaderError](handshakeErr)
+	unknownProtocol := notTLS && !isPlainHTTP(handshakeErr)
 	if unknownProtocol || errors.Is(handshakeErr, os.ErrDeadlineExceeded) {
 		return // the client cannot read a TLS alert, or has already timed out
 	}
@@ -130,8 +130,8 @@ var httpsRequiredResponse = func() string {
 
 // isPlainHTTP reports whether a handshake has failed because the client speaks HTTP/1.1 without TLS.
 func isPlainHTTP(err error) bool {
-	var plain tls.RecordHeaderError
-	return errors.As(err, &plain) &&
+	plain, ok := errors.AsType[tls.RecordHeaderError](err)
+	return ok &&
 		slices.Contains([]string{"GET /", "HEAD ", "POST ", "PUT /", "PATCH", "DELET", "OPTIO"}, string(plain.RecordHeader[:]))
 }
 

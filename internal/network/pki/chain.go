@@ -36,8 +36,7 @@ func ChainOf(c *tls.Config, pools ...*x509.CertPool) (chain Chain, untrusted boo
 				return Chain(a).FirstToExpire().NotAfter.Compare(Chain(b).FirstToExpire().NotAfter)
 			}), false
 		}
-		var invalid x509.CertificateInvalidError
-		if errors.As(err, &invalid) && time.Now().After(invalid.Cert.NotAfter) {
+		if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && time.Now().After(invalid.Cert.NotAfter) {
 			return append(slices.DeleteFunc(chain, invalid.Cert.Equal), invalid.Cert), false
 		}
 	}

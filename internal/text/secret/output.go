@@ -50,8 +50,7 @@ func SuspectError(err error) error {
 // passed the secret itself instead of the path, so a missing path is shown only if it contains a slash,
 // a backslash or a dot.
 func FileError(err error) error {
-	var path *fs.PathError
-	if errors.As(err, &path) && errors.Is(err, fs.ErrNotExist) && !strings.ContainsAny(path.Path, `./\`) {
+	if path, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrNotExist) && !strings.ContainsAny(path.Path, `./\`) {
 		return &hiddenError{strings.Replace(err.Error(), path.Path, "(name not shown because it may be the secret itself)", 1), err}
 	}
 	return Error(err)

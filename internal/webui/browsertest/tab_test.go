@@ -88,7 +88,7 @@ func (p tab) until(expression string) {
 		if ok {
 			return
 		}
-		if thrown := (*chromedp.ExceptionError)(nil); errors.As(err, &thrown) || ctx.Err() != nil {
+		if _, thrown := errors.AsType[*chromedp.ExceptionError](err); thrown || ctx.Err() != nil {
 			p.Fatalf("never true: %s (%v). Page text:\n%s", expression, err, p.text())
 		}
 	}

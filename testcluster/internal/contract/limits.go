@@ -139,8 +139,7 @@ func (s *fixture) checkInvalidName(what, name string) {
 
 func (s *fixture) checkInvalidError(verb, field, what string, err error) {
 	s.Helper()
-	var invalid *sema.InvalidError
-	ok := errors.As(err, &invalid)
+	invalid, ok := errors.AsType[*sema.InvalidError](err)
 	switch {
 	case !errors.Is(err, sema.ErrInvalid):
 		s.Errorf("%s with %s as the %s: error %v; want sema.ErrInvalid", verb, what, field, err)

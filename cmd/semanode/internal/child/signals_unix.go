@@ -43,8 +43,8 @@ func TakeSignals(ctx context.Context) (_ <-chan os.Signal, stop func()) {
 // shell aborts a script or loop only if Ctrl-C terminated the command, not if the command exited
 // normally.
 func Reraise(err error) {
-	var e *exit.Error
-	if !errors.As(err, &e) || e.Signal == 0 {
+	e, ok := errors.AsType[*exit.Error](err)
+	if !ok || e.Signal == 0 {
 		return
 	}
 	signal.Reset(e.Signal)

@@ -13,8 +13,7 @@ import (
 
 // ExplainNoLeader adds the next steps to err, if a node has responded that it has no leader.
 func ExplainNoLeader(cmd *cobra.Command, err error) error {
-	var failed *client.NoLeaderError
-	if !errors.As(err, &failed) || !slices.ContainsFunc(failed.Endpoints, hasNoLeader) {
+	if failed, ok := errors.AsType[*client.NoLeaderError](err); !ok || !slices.ContainsFunc(failed.Endpoints, hasNoLeader) {
 		return err
 	}
 	advice := `there is no leader: run "semanode status" to see which nodes are down`
@@ -25,6 +24,6 @@ func ExplainNoLeader(cmd *cobra.Command, err error) error {
 }
 
 func hasNoLeader(e client.EndpointError) bool {
-	var notLeader *sema.NotLeaderError
-	return errors.As(e.Err, &notLeader) && notLeader.Leader.ID == ""
+	notLeader, ok := errors.AsType[*sema.NotLeaderError](e.Err)
+	return ok && notLeader.Leader.ID == ""
 }

@@ -65,7 +65,7 @@ func (r *Flags) WatchListeners(ctx context.Context, cmd *cobra.Command) (_ conte
 	return ctx, func(err error) error {
 		cancel(nil)
 		<-done
-		if absent := (*NoListenerError)(nil); errors.Is(err, sema.ErrNoLeader) && errors.As(context.Cause(ctx), &absent) {
+		if absent, ok := errors.AsType[*NoListenerError](context.Cause(ctx)); ok && errors.Is(err, sema.ErrNoLeader) {
 			if ignored := settings.UnknownVariables(cmd.Root(), os.Environ()); len(ignored) > 0 { // such as $SEMANODE_ENDPOINT
 				return fmt.Errorf("%w\n%s", absent, strings.Join(ignored, "\n"))
 			}
@@ -108,7 +108,7 @@ func findNoListener(ctx context.Context, endpoints string) *NoListenerError {
 			if err == nil {
 				conn.Close()
 			}
-			if name := (*net.DNSError)(nil); errors.As(err, &name) && name.IsNotFound {
+			if name, ok := errors.AsType[*net.DNSError](err); ok && name.IsNotFound {
 				absent.unknown = name.Name
 			} else if !errno.Is(err, syscall.ECONNREFUSED) {
 				return nil

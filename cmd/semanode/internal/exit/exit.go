@@ -64,8 +64,8 @@ func IsSilent(err error) bool {
 	if err == nil {
 		return true
 	}
-	var e *Error
-	return errors.As(err, &e) && e.Err == nil
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Err == nil
 }
 
 // Code returns the exit code for err.

@@ -142,7 +142,7 @@ func (a *acquireCmd) tryOnce(ctx context.Context, service sema.Service, name str
 		return info, err
 	}
 	cause := sema.ErrNoLeader
-	if unknown := (*sema.OutcomeUnknownError)(nil); errors.As(err, &unknown) && unknown.Cause != nil {
+	if unknown, ok := errors.AsType[*sema.OutcomeUnknownError](err); ok && unknown.Cause != nil {
 		cause = unknown.Cause
 	}
 	return sema.Info{}, fmt.Errorf("no response to the acquire of %q, so it has been undone: %w", name, cause)
@@ -201,7 +201,7 @@ func (a *acquireCmd) acquireWait(ctx context.Context, cmd *cobra.Command,
 		held.Waiting--      // this client has left the queue
 		return held, nil
 	}
-	if held := (*sema.HeldError)(nil); errors.As(err, &held) { // the wait ran out before the first queue position arrived
+	if held, ok := errors.AsType[*sema.HeldError](err); ok { // the wait ran out before the first queue position arrived
 		return held.Info, nil
 	}
 	return info, err

@@ -89,8 +89,8 @@ func (l *limitCmd) checkArgs(cmd *cobra.Command, args []string) error {
 
 // explainNegativeLimit replaces the error for a negative number, which pflag reads as a group of unknown flags.
 func explainNegativeLimit(_ *cobra.Command, err error) error {
-	var unknown *pflag.NotExistError
-	if !errors.As(err, &unknown) {
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok {
 		return err
 	}
 	digits := unknown.GetSpecifiedShortnames()

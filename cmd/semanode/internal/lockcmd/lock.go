@@ -280,7 +280,7 @@ func (l *lockCmd) acquireInterruptibly(ctx context.Context, cancel context.Cance
 		err = cause
 	}
 	code := exit.NotAcquired
-	if held := (*sema.HeldError)(nil); errors.As(err, &held) && held.Cause == nil { // a refusal, not a wait that ran out
+	if held, ok := errors.AsType[*sema.HeldError](err); ok && held.Cause == nil { // a refusal, not a wait that ran out
 		code = l.conflict.code
 	}
 	var by child.Interruption
@@ -313,7 +313,7 @@ func (l *lockCmd) interrupted(by child.Interruption) error {
 
 // notAcquired returns an error that names the holder or, if that is unknown, the cause.
 func (l *lockCmd) notAcquired(err error) error {
-	if held := (*sema.HeldError)(nil); errors.As(err, &held) {
+	if held, ok := errors.AsType[*sema.HeldError](err); ok {
 		err = &sema.HeldError{Info: held.Info, Deadlock: held.Deadlock} // drop its text about the deadline, which is added below
 		if output.IsTerminal(l.stderr) {                                // its times are in UTC, and a deadlock has already been reported
 			err = errors.New(heldBy(output.Printer{W: l.stderr}, held.Info))
@@ -344,7 +344,7 @@ func (l *lockCmd) acquire(ctx context.Context, cancel context.CancelCauseFunc, c
 	}
 	if !once {
 		hold, err := l.waitInQueue(ctx, c, opts)
-		if held := (*sema.HeldError)(nil); !l.conflict.given || !errors.As(err, &held) || held.Deadlock != nil {
+		if held, ok := errors.AsType[*sema.HeldError](err); !l.conflict.given || !ok || held.Deadlock != nil {
 			return hold, err
 		}
 		// Confirm that the lock is still busy. See conflictCode.

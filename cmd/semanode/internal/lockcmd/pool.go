@@ -73,7 +73,7 @@ type poolService struct {
 func (s *poolService) Acquire(ctx context.Context, queue, _ string, _ time.Duration) (_ sema.Info, err error) {
 	if s.member, err = s.client.TryLockOneOf(ctx, queue, s.members, s.opts); err == nil {
 		return s.member.Info(), nil
-	} else if held := (*sema.HeldError)(nil); errors.As(err, &held) && held.Cause == nil {
+	} else if held, ok := errors.AsType[*sema.HeldError](err); ok && held.Cause == nil {
 		return held.Info, nil
 	}
 	return sema.Info{}, err

@@ -38,7 +38,7 @@ work that the lock protects. Until then, the output shows such a cutoff.` + outp
 		}
 		return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
 			info, err := c.TouchToken(ctx, args[0], *token)
-			if cutoff := (*sema.CutoffError)(nil); errors.As(err, &cutoff) {
+			if cutoff, ok := errors.AsType[*sema.CutoffError](err); ok {
 				return reject(r.Printer(), args[0],
 					fmt.Sprintf("%q: %v: stop the work that the lock protects, and then release it", args[0], cutoff))
 			}

@@ -88,7 +88,7 @@ func parseYAML(path string, data []byte) (*yaml.Node, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	if problem := (*textfile.Fault)(nil); errors.As(textfile.Check(data), &problem) {
+	if problem, ok := errors.AsType[*textfile.Fault](textfile.Check(data)); ok {
 		return nil, fmt.Errorf("%s:%d: %s", path, problem.Line, problem.Why)
 	}
 	decoder := yaml.NewDecoder(bytes.NewReader(data))

@@ -141,7 +141,7 @@ func (s *Sources) set(flags *pflag.FlagSet, f *pflag.Flag, text, source string) 
 	if hasSecret(f) { // the error contains the value
 		return fmt.Errorf("%s: invalid %s (value hidden)", source, f.Name)
 	}
-	if invalid := (*pflag.InvalidValueError)(nil); errors.As(err, &invalid) {
+	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		err = invalid.Unwrap()
 	}
 	return fmt.Errorf("%s: invalid %s %q: %w", source, f.Name, secret.Suspect(output.Clip(value)), secret.SuspectError(err))
@@ -183,8 +183,8 @@ func (s *Sources) Locate(err error) error {
 		}
 		return errors.Join(located...)
 	}
-	var invalid *sema.InvalidError
-	if !errors.As(err, &invalid) {
+	invalid, ok := errors.AsType[*sema.InvalidError](err)
+	if !ok {
 		return err
 	}
 	if invalid.Field == timeoutFlag && s.byFlag[ttlFlag] != "" {
