@@ -270,7 +270,7 @@ PROGRAM = """
     import threading
     started, finish = threading.Event(), threading.Event()
     SCOPE = dict(type="http", method="GET", path="/", query_string=b"", headers=[], server=("localhost", 80))
-    disconnected = asyncio.Event()
+    disconnected, cancelled = asyncio.Event(), asyncio.Event()
     run = asyncio.run
 
     def work():
@@ -298,7 +298,11 @@ PROGRAM = """
         global holder
         holder = asyncio.current_task()
         async with client.lock("a"):
-            await offload(work)
+            try:
+                await offload(work)
+            except asyncio.CancelledError:
+                cancelled.set()
+                raise
 
     async def request():
         await locked(asyncio.to_thread)
@@ -307,9 +311,9 @@ PROGRAM = """
         task = asyncio.create_task(request())
         await until_started()
         interrupt()
+        await cancelled.wait()
         successor = client.lock("a")
         if not await successor.acquire_async(timeout=0.3):
-            assert holder.cancelling()
             finish.set()
             await successor.acquire_async()
         print("successor starts")
