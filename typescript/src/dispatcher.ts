@@ -115,10 +115,8 @@ export class Dispatcher {
    */
   async sleep(time: number, signal: AbortSignal): Promise<void> {
     if (signal.aborted || this.#closed) return;
-    let finish!: () => void;
-    const finished = new Promise<void>((resolve) => {
-      finish = resolve;
-    });
+    const { promise: finished, resolve } = Promise.withResolvers<void>();
+    const finish = () => resolve();
     const timer = thread.newId();
     thread.start(timer, this.#settings, { op: "sleep", time }, finish);
     const unsubscribe = onAbort(signal, finish);

@@ -150,14 +150,9 @@ export class HeldLock implements DetachableLock {
     const { deadline } = this.#lease;
 
     // The lock counts as released before its signal aborts, and the signal aborts before the release is sent.
-    let settle!: (error?: unknown) => void;
-    this.#released = new Promise((resolve, reject) => {
-      settle = (error) => {
-        if (error) reject(error);
-        else resolve();
-      };
-    });
-    if (this.#done) this.#released = this.#released.catch(warnOfLoss);
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    const settle = (error?: unknown) => (error ? reject(error) : resolve());
+    this.#released = this.#done ? promise.catch(warnOfLoss) : promise;
     if (!lost) this.#abort();
     // A lease usually ends in an outage, in which the release would keep the caller waiting in vain.
     if (lost && this.#lease.ended(now)) settle(lost);
