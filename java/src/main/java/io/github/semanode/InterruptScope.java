@@ -1,7 +1,6 @@
 package io.github.semanode;
 
 import java.util.Objects;
-import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -13,8 +12,6 @@ final class InterruptScope {
     /** The state that the scopes of one thread share, because it has only one interrupt status for all of them. */
     private static final class Interrupts {
         final Thread thread = Thread.currentThread();
-        /** Not a monitor, because an interrupt can block while it closes a channel. */
-        final ReentrantLock lock = new ReentrantLock();
         /** The number of open scopes. Only the thread itself uses it. */
         int open;
         /** The number of open scopes that were interrupted. */
@@ -28,7 +25,7 @@ final class InterruptScope {
 
     private final Interrupts interrupts = Objects.requireNonNullElseGet(INTERRUPTS.get(), Interrupts::new);
 
-    // Guarded by interrupts.lock.
+    // Guarded by the monitor of interrupts.
     private boolean interrupted;
     private boolean ended;
 
@@ -40,8 +37,7 @@ final class InterruptScope {
 
     /** Interrupts the thread at most once, and never after {@link #end}. */
     void interrupt() {
-        interrupts.lock.lock();
-        try {
+        synchronized (interrupts) {
             if (ended || interrupted) {
                 return;
             }
@@ -51,8 +47,6 @@ final class InterruptScope {
             interrupted = true;
             interrupts.pending++;
             interrupts.thread.interrupt();
-        } finally {
-            interrupts.lock.unlock();
         }
     }
 
@@ -62,14 +56,11 @@ final class InterruptScope {
         if (interrupts.open == 0) {
             INTERRUPTS.remove();
         }
-        interrupts.lock.lock();
-        try {
+        synchronized (interrupts) {
             ended = true;
             if (interrupted) {
                 withdrawInterrupt();
             }
-        } finally {
-            interrupts.lock.unlock();
         }
     }
 
