@@ -21,11 +21,13 @@
     <!-- A fixed time for the entries of the jars makes them reproducible. -->
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
 
+    <!-- Of 1.87.0, grpc-netty-shaded is available, but grpc-api, grpc-core and grpc-protobuf are not. -->
     <grpc.version>1.86.0</grpc.version>
     <!-- The version that gRPC uses. Its generated code also runs on protobuf 4. -->
     <protobuf.version>3.25.9</protobuf.version>
     <!-- The version in the shaded jar. Protobuf 3 needs sun.misc.Unsafe, which the JDK is removing. -->
     <shaded.protobuf.version>4.37.1</shaded.protobuf.version>
+    <!-- Hibernate 8 has only prereleases. JpaFence rejects it, which .ci/steps/fencing tests. -->
     <hibernate.version>7.4.18.Final</hibernate.version>
     <jspecify.version>1.0.1</jspecify.version>
     <junit.version>6.1.3</junit.version>

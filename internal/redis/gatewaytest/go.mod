@@ -6,7 +6,7 @@ module github.com/semanode/sema/internal/redis/gatewaytest
 go 1.27.5
 
 require (
-	github.com/go-redsync/redsync/v4 v4.18.1
+	github.com/go-redsync/redsync/v4 v4.18.1 // v4.18.2 requires rueidiscompat v1.0.80, which is not available
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/semanode/sema v0.0.0
 )

@@ -5,6 +5,7 @@
   <artifactId>shedlock-test</artifactId>
   <version>0</version>
   <properties>
+    <!-- The latest version of shedlock-provider-redis-spring, which the other modules must match. -->
     <shedlock.version>7.10.1</shedlock.version>
   </properties>
   <dependencies>
