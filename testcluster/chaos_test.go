@@ -370,7 +370,7 @@ func TestChaos(t *testing.T) {
 	t.Run("runs", func(t *testing.T) {
 		campaign(t, runs, length)
 		if profile == "normal" && *chaosFaults+*chaosSchedule+*chaosWorkloads == "" {
-			// These runs are additional and come last, so that a seed gives the same schedules as in earlier releases.
+			// These runs are additional and come last, so that they do not change the seeds of the others.
 			extra := max(sharedStorageRun, (length / 20).Truncate(sharedStorageRun))
 			campaign(t, chaosRuns(t, "shared-storage"), extra)
 			campaign(t, chaosRuns(t, "limits"), max(limitsRun, (length/10).Truncate(limitsRun)))

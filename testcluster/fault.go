@@ -99,7 +99,7 @@ func Faults() []Fault {
 	// Changing the order changes the schedule that each seed produces.
 	return slices.Concat(networkFaults(), firewallFaults(), linkFaults(), messageFaults(), powerFaults(), processFaults(),
 		senderFaults(), clockFaults(), diskFaults(), leaderDiskFaults(), memberFaults(), clientFaults(),
-		snapshotFaults(), handoverFaults(), fullFaults(), failoverFaults())
+		snapshotFaults(), handoverFaults(), fullFaults(), failoverFaults(), twoLeaderFaults())
 }
 
 // checkTarget returns an error if the named machine is not a valid target for the fault.

@@ -1,9 +1,10 @@
 // Package raftfault injects faults into the replication of one machine: it duplicates and reorders
-// Raft messages, interrupts snapshot transfers, and pauses the goroutines that send the log.
+// Raft messages, interrupts snapshot transfers, pauses the goroutines that send the log, and starts elections.
 package raftfault
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -34,8 +35,9 @@ type Injector struct {
 	cancel    context.CancelFunc
 	wg        sync.WaitGroup
 
-	mu     sync.Mutex
-	chance *rand.Rand
+	mu        sync.Mutex
+	chance    *rand.Rand
+	transport raft.Transport // of the machine's latest node
 }
 
 // New returns an injector without active faults.
@@ -63,7 +65,23 @@ func (h *Injector) Copies() int64 { return h.copies.Load() }
 
 // Wrap returns a transport that is subject to the injector's faults.
 func (h *Injector) Wrap(trans raft.Transport) raft.Transport {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.transport = trans
 	return faultyTransport{raftTransport: trans.(raftTransport), faults: h}
+}
+
+// StartElection makes the machine's node campaign at once, as a delayed leadership transfer of an earlier leader would.
+// The current leader is not notified, and the other nodes vote although they still receive its heartbeats.
+func (h *Injector) StartElection(id raft.ServerID) error {
+	h.mu.Lock()
+	trans := h.transport
+	h.mu.Unlock()
+	if trans == nil {
+		return errors.New("the node does not use the injector's transport")
+	}
+	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+	return trans.TimeoutNow(id, trans.LocalAddr(), req, new(raft.TimeoutNowResponse))
 }
 
 // copyChance is the fraction of messages that are duplicated.
