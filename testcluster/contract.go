@@ -29,8 +29,9 @@ type Check func(tb testing.TB, open func() sema.Service)
 // run, except for one single-byte name. The Service therefore does not have to be empty, and may
 // have other users.
 //
-// The checks wait for TTLs to pass, for a few seconds in total. To avoid that, run them in a
-// [testing/synctest] bubble:
+// The checks wait for TTLs to pass, for a few seconds in total. If a lock expires before a check could
+// test it, the check is repeated with longer TTLs, and fails after three runs. To avoid both, run the
+// checks in a [testing/synctest] bubble:
 //
 //	testcluster.TestService(t, func(t *testing.T, check testcluster.Check) {
 //		synctest.Test(t, func(t *testing.T) { check(t, newFake().NewUser) })

@@ -1,6 +1,7 @@
 package testcluster_test
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"runtime"
@@ -126,6 +127,46 @@ func TestContractFindsFlaws(t *testing.T) {
 	}
 }
 
+// lateService delays each acquire, as a busy machine would.
+type lateService struct {
+	sema.Service
+	delay time.Duration
+}
+
+func (s lateService) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (sema.Info, error) {
+	time.Sleep(s.delay)
+	return s.Service.Acquire(ctx, name, owner, ttl)
+}
+
+// A check whose lock expires too soon has proved nothing. It must be repeated, and must fail if that does not help.
+func TestLateContractChecksAreRepeated(t *testing.T) {
+	t.Parallel()
+	for _, check := range []string{
+		"touch/repeated renewals keep the lock for many TTLs",
+		"overdue/it stays valid until an acquire reclaims it",
+	} {
+		for delay, wantFailure := range map[time.Duration]bool{time.Second: false, 5 * time.Second: true} {
+			var found map[string][]string
+			t.Run(delay.String(), func(t *testing.T) {
+				found = findFlaws(t, check, func() func() sema.Service {
+					f := newFake("")
+					return func() sema.Service { return lateService{f.newUser(), delay} }
+				})
+			})
+			failures, ran := found[check]
+			inconclusive := len(failures) == 1 && strings.HasPrefix(failures[0], "inconclusive")
+			switch {
+			case !ran:
+				t.Errorf("the check %q does not exist", check)
+			case wantFailure && !inconclusive:
+				t.Errorf("%s, with a delay of %v: got %q, want an inconclusive check", check, delay, failures)
+			case !wantFailure && len(failures) > 0:
+				t.Errorf("%s, with a delay of %v: %q", check, delay, failures)
+			}
+		}
+	}
+}
+
 // findFlaws runs the named check, or all checks if only is empty, and returns the failures by check name.
 func findFlaws(t *testing.T, only string, open func() func() sema.Service) map[string][]string {
 	root := t.Name() + "/"
@@ -180,8 +221,7 @@ func (r *recorder) Fatalf(format string, args ...any) {
 	runtime.Goexit()
 }
 
-func (r *recorder) Error(args ...any)    { r.Errorf("%s", fmt.Sprint(args...)) }
-func (r *recorder) Skip(...any)          { runtime.Goexit() }
-func (r *recorder) Skipf(string, ...any) { runtime.Goexit() }
-func (r *recorder) Logf(string, ...any)  {}
-func (r *recorder) Helper()              {}
+func (r *recorder) Error(args ...any)   { r.Errorf("%s", fmt.Sprint(args...)) }
+func (r *recorder) Skip(...any)         { runtime.Goexit() }
+func (r *recorder) Logf(string, ...any) {}
+func (r *recorder) Helper()             {}

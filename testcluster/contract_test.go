@@ -54,9 +54,6 @@ func (c checkTB) Fatalf(format string, args ...any) {
 func (c checkTB) Error(args ...any) { c.Errorf("%s", fmt.Sprint(args...)) }
 func (checkTB) Skip(...any)         { runtime.Goexit() }
 
-// Skipf fails the test. Checks call it only on an overloaded machine, which virtual time rules out.
-func (c checkTB) Skipf(format string, args ...any) { c.Fatalf(format, args...) }
-
 func TestContractOfTheLeader(t *testing.T) {
 	testContract(t, func(_ *testing.T, c *Cluster) func() sema.Service {
 		leader := c.Leader()

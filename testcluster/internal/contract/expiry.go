@@ -3,6 +3,7 @@ package contract
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/semanode/sema"
 )
@@ -52,11 +53,13 @@ var overdueChecks = []Check{
 		s.bob.mustRenew("a", b)
 	}},
 	{"it stays valid until an acquire reclaims it", func(s *fixture) {
-		h := s.alice.mustAcquire("a", sema.MinTimeout)
-		s.sleep(h.Timeout + tolerance + pollInterval)
-		s.checkUnchanged("a", h)
-		h = s.alice.mustRenew("a", h)
-		s.bob.mustBeRejected("a", h)
+		s.repeatIfLate(sema.MinTimeout, func(name string, ttl time.Duration) bool {
+			h := s.alice.mustAcquire(name, ttl)
+			s.sleep(h.Timeout + tolerance + pollInterval)
+			s.checkUnchanged(name, h)
+			h = s.alice.mustRenew(name, h)
+			return s.bob.rejectedInTime(name, h)
+		})
 	}},
 	{"its holder can still release it", func(s *fixture) {
 		h := s.alice.mustAcquire("a", sema.MinTimeout)

@@ -115,6 +115,20 @@ func (s *fixture) eventually(what string, condition func() error) {
 	}
 }
 
+// repeatIfLate runs a check whose calls must arrive within the TTL of a lock. If they were too late, it runs the check
+// again with another name and a longer TTL, and fails the test after the third run.
+func (s *fixture) repeatIfLate(ttl time.Duration, check func(name string, ttl time.Duration) (inTime bool)) {
+	s.Helper()
+	ttls := []time.Duration{ttl, 4 * ttl, 16 * ttl}
+	for run, ttl := range ttls {
+		if check(fmt.Sprint(run), ttl) {
+			return
+		}
+	}
+	s.Fatalf("inconclusive check: locks with the TTLs %v expired before they could be checked: "+
+		"use an idle machine, or run the checks in a synctest bubble", ttls)
+}
+
 // await returns the next value from a channel, and fails the test if none arrives in time.
 func await[T any](s *fixture, what string, from <-chan T) T {
 	s.Helper()

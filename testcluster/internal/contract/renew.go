@@ -23,13 +23,18 @@ var touchChecks = []Check{
 		s.bob.mustReclaim("a", touched)
 	}},
 	{"repeated renewals keep the lock for many TTLs", func(s *fixture) {
-		h := s.alice.mustAcquire("a", shortTTL)
-		for range 4 {
-			s.sleep(shortTTL / 2)
-			h = s.alice.mustRenew("a", h)
-			s.bob.mustBeRejected("a", h)
-		}
-		s.bob.mustReclaim("a", h)
+		s.repeatIfLate(shortTTL, func(name string, ttl time.Duration) bool {
+			h := s.alice.mustAcquire(name, ttl)
+			for range 4 {
+				s.sleep(ttl / 2)
+				h = s.alice.mustRenew(name, h)
+				if !s.bob.rejectedInTime(name, h) {
+					return false
+				}
+			}
+			s.bob.mustReclaim(name, h)
+			return true
+		})
 	}},
 	{"it never shortens the deadline", func(s *fixture) {
 		h := s.alice.mustAcquire("a", longTTL)

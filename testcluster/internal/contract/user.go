@@ -99,12 +99,24 @@ func (s *fixture) checkGrantDetails(u *user, name string, timeout time.Duration,
 // mustBeRejected checks that an acquire is rejected, and that the response describes the given holder.
 func (u *user) mustBeRejected(name string, by hold) {
 	u.s.Helper()
+	u.checkRejection(name, u.tryAcquire(name, longTTL), by)
+}
+
+// rejectedInTime is like mustBeRejected for a lock with a short TTL. It returns false if that lock expired before the
+// acquire arrived, which proves nothing.
+func (u *user) rejectedInTime(name string, by hold) bool {
+	u.s.Helper()
 	h := u.tryAcquire(name, longTTL)
-	switch {
-	case h.Status == sema.OwnedBySomeoneElse:
-	case h.Status == sema.ForcedReleased && time.Since(by.sent) > by.Timeout:
-		u.s.Skipf("the lock of %s (TTL %v) expired before it could be checked: the machine is too busy for this test", by.Owner, by.Timeout)
-	default:
+	if h.Status == sema.ForcedReleased && time.Since(by.sent) > by.Timeout {
+		return false
+	}
+	u.checkRejection(name, h, by)
+	return true
+}
+
+func (u *user) checkRejection(name string, h, by hold) {
+	u.s.Helper()
+	if h.Status != sema.OwnedBySomeoneElse {
 		u.s.Fatalf("%s: Acquire(%.40q), held by %s, = %v; want OWNED_BY_SOMEONE_ELSE", u.owner, name, by.Owner, formatInfo(h.Info))
 	}
 	u.s.checkSameLock("the refusal", h.Info, by)
