@@ -54,13 +54,29 @@ var hasIPv6 = sync.OnceValue(func() bool {
 	return err == nil && listener.Close() == nil
 })
 
-// checkCertificate connects a new client to a node with the certificate of a case.
+// errExpiredEarly reports that a case could not test a second connection.
+var errExpiredEarly = errors.New("the certificate expired before the client's first connection: use an idle machine")
+
+// checkCertificate runs a case. If its certificate expires too early, it repeats the case with a longer lifetime.
 func (s *scene) checkCertificate(c tlsCase) error {
+	for _, lifetime := range []time.Duration{2 * time.Second, 8 * time.Second, 32 * time.Second} {
+		if err := s.presentCertificate(c, lifetime); !errors.Is(err, errExpiredEarly) {
+			return err
+		}
+	}
+	return errExpiredEarly
+}
+
+// presentCertificate connects a new client to a node with the certificate of a case. The lifetime applies only if the case reconnects.
+func (s *scene) presentCertificate(c tlsCase, lifetime time.Duration) error {
 	issue := c.issue
 	if issue == nil {
 		issue = issuedBy(nil, forHosts(c.hosts...))
 	}
 	certs := issue()
+	if c.reconnects {
+		certs.trusted[0] = certs.trusted[0].sign(certs.root, expiringIn(lifetime))
+	}
 	front := s.terminateTLS(c.host, certs)
 	defer front.close()
 
@@ -75,8 +91,15 @@ func (s *scene) checkCertificate(c tlsCase) error {
 	}))
 
 	if c.reconnects {
-		s.triesCertificate(client, front) // on a busy machine, the certificate may have expired already
-		s.sleep(time.Until(certs.trusted[0].NotAfter) + time.Second)
+		expiry := certs.trusted[0].NotAfter
+		accepted, reason := s.triesCertificate(client, front)
+		if time.Now().After(expiry) {
+			return errExpiredEarly
+		}
+		if !accepted {
+			return fmt.Errorf("the client rejected the certificate before it expired: %s", reason)
+		}
+		s.sleep(time.Until(expiry) + time.Second)
 		front.disconnect()
 	}
 	accepted, reason := s.triesCertificate(client, front)

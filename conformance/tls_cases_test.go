@@ -26,7 +26,7 @@ type tlsCase struct {
 	host       string // of the endpoint; 127.0.0.1 by default
 	serverName string
 
-	// reconnects judges a second connection of the client, once the first certificate of the CA file has expired.
+	// reconnects lets the first certificate of the CA file expire after the client has connected, and judges a second connection.
 	reconnects bool
 
 	rejected bool
@@ -54,7 +54,7 @@ var tlsCases = []tlsCase{
 	{name: "expired root above a trusted intermediate", issue: hierarchy{sent: "leaf intermediate old-root", trusted: "intermediate old-root"}.issue},
 	{name: "file has an expired copy of the root", issue: hierarchy{sent: "leaf intermediate", trusted: "old-root root"}.issue},
 	{name: "file has an expired copy of the intermediate", issue: hierarchy{sent: "leaf intermediate", trusted: "old-intermediate root"}.issue},
-	{name: "a copy of the intermediate expires", issue: hierarchy{sent: "leaf intermediate", trusted: "expiring-intermediate root"}.issue, reconnects: true},
+	{name: "a copy of the intermediate expires", issue: hierarchy{sent: "leaf intermediate", trusted: "intermediate root"}.issue, reconnects: true},
 	{name: "client certificate", issue: hierarchy{sent: "leaf", trusted: "intermediate", client: "client"}.issue},
 	{name: "file also has another CA", issue: hierarchy{sent: "leaf", trusted: "other intermediate"}.issue},
 	{name: "self-signed certificate", issue: selfSigned},
@@ -110,7 +110,7 @@ var tlsCases = []tlsCase{
 	{name: "missing intermediate", issue: hierarchy{sent: "leaf", trusted: "root"}.issue, rejected: true},
 	{name: "expired certificate", issue: issuedBy(nil, expired), rejected: true},
 	{name: "expired intermediate", issue: hierarchy{sent: "leaf", trusted: "old-intermediate other"}.issue, rejected: true},
-	{name: "the intermediate expires", issue: hierarchy{sent: "leaf", trusted: "expiring-intermediate other"}.issue, reconnects: true, rejected: true},
+	{name: "the intermediate expires", issue: hierarchy{sent: "leaf", trusted: "intermediate other"}.issue, reconnects: true, rejected: true},
 	{name: "expired root", issue: hierarchy{sent: "leaf intermediate", trusted: "old-root other"}.issue, rejected: true},
 	{name: "name outside the constraints", issue: issuedBy(constrainedTo("example"), forHosts(nodeName)), serverName: nodeName, rejected: true},
 	{name: "certificate of a client", issue: issuedBy(nil, withUsage(x509.ExtKeyUsageClientAuth)), rejected: true},
@@ -129,7 +129,9 @@ func constrainedTo(domain string) option {
 
 func expired(c *certificate) { c.NotAfter = time.Now().Add(-time.Hour) }
 
-func expiringSoon(c *certificate) { c.NotAfter = time.Now().Add(2 * time.Second) }
+func expiringIn(lifetime time.Duration) option {
+	return func(c *certificate) { c.NotAfter = time.Now().Add(lifetime) }
+}
 
 func forHosts(hosts ...string) option {
 	return func(c *certificate) {

@@ -111,18 +111,17 @@ func (h hierarchy) issue() pki {
 	lower := caTemplate("lower").sign(intermediate, nil)
 	forClients := withUsage(x509.ExtKeyUsageClientAuth)
 	byName := map[string]*certificate{
-		"root":                  root,
-		"old-root":              rootTemplate.sign(nil, expired),
-		"intermediate":          intermediate,
-		"old-intermediate":      intermediateTemplate.sign(root, expired),
-		"client-intermediate":   intermediateTemplate.sign(root, forClients),
-		"expiring-intermediate": intermediateTemplate.sign(root, expiringSoon),
-		"lower":                 lower,
-		"client":                newTemplate("a client").sign(root, forClients),
-		"lower-client":          newTemplate("a client").sign(lower, forClients),
-		"sibling":               caTemplate("sibling").sign(root, nil),
-		"other":                 caTemplate("other").sign(nil, nil),
-		"leaf":                  nodeTemplate().sign(intermediate, nil),
+		"root":                root,
+		"old-root":            rootTemplate.sign(nil, expired),
+		"intermediate":        intermediate,
+		"old-intermediate":    intermediateTemplate.sign(root, expired),
+		"client-intermediate": intermediateTemplate.sign(root, forClients),
+		"lower":               lower,
+		"client":              newTemplate("a client").sign(root, forClients),
+		"lower-client":        newTemplate("a client").sign(lower, forClients),
+		"sibling":             caTemplate("sibling").sign(root, nil),
+		"other":               caTemplate("other").sign(nil, nil),
+		"leaf":                nodeTemplate().sign(intermediate, nil),
 	}
 	p := pki{client: byName[h.client], root: root}
 	for name := range strings.FieldsSeq(h.sent) {
