@@ -33,7 +33,7 @@ func (p *proxyScene) startCommand(args ...string) *testutil.Buffer {
 	cmd.Stdout = stdout
 	process, err := proc.Start(cmd, filepath.Join(p.dir, p.uniqueID(args[0])+".log"))
 	p.must(err)
-	p.t.Cleanup(process.Kill)
+	p.onClose(process.Kill)
 	return stdout
 }
 

@@ -66,7 +66,8 @@ http:
 `
 
 func startTraefik(s *scene, config string, site foreignSite) {
-	dir := s.t.TempDir()
+	dir := filepath.Join(s.dir, "traefik")
+	s.must(os.Mkdir(dir, 0o700))
 	base := fmt.Sprintf(traefikBase, site.keyPair, foreignHost, site.backend)
 	s.must(os.WriteFile(filepath.Join(dir, "foreign.yaml"), []byte(base), 0o600))
 	s.must(os.WriteFile(filepath.Join(dir, "sema.yaml"), []byte(config), 0o600))
@@ -102,5 +103,5 @@ func (s *scene) startProxy(program string, args ...string) {
 	cmd.Env = []string{"HOME=" + s.dir} // keeps it away from the user's own settings and data
 	process, err := proc.Start(cmd, filepath.Join(s.dir, program+".log"))
 	s.must(err)
-	s.t.Cleanup(process.Kill)
+	s.onClose(process.Kill)
 }

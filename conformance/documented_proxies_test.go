@@ -106,7 +106,7 @@ func (p *proxyScene) startNodes() {
 	}
 	cluster, err := nodes.StartOnHosts(p.ctx, config)
 	p.must(err)
-	p.t.Cleanup(cluster.Close)
+	p.onClose(cluster.Close)
 	p.cluster = cluster
 }
 
@@ -255,7 +255,7 @@ func (p *proxyScene) probeRoutes(ctx context.Context) error {
 
 func (p *proxyScene) startForeignSite() foreignSite {
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, foreignHost) }))
-	p.t.Cleanup(backend.Close)
+	p.onClose(backend.Close)
 	cert := nodeTemplate().sign(p.ns.systemCA, forHosts(foreignHost, publicHost))
 	return foreignSite{backend: backend.URL, keyPair: p.writeKeyPair(cert)}
 }

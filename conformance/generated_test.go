@@ -25,7 +25,8 @@ var (
 	parallelSeeds = flag.Uint("parallel-seeds", 8, "number of seeds that run concurrently")
 	explain       = flag.Bool("explain", false, "log every schedule of Generated, its measurements, and the losses that they excuse")
 	minJudged     = flag.Int("min-judged", 25, "fail unless Generated judges this percentage of each driver's cases of each property "+
-		"(half as much for fairness; by default 0 if there are too few seeds for all themes)")
+		"(half as much for fairness; by default 0 if there are too few seeds for all themes); "+
+		"0 also skips a fixed scenario that is never judged")
 )
 
 // The parts of the lease contract, and the kinds of cases that are counted separately so that none goes unjudged.

@@ -4,7 +4,6 @@ package conformance
 
 import (
 	"context"
-	"errors"
 	"testing"
 
 	"github.com/semanode/sema/conformance/internal/driver"
@@ -16,17 +15,20 @@ import (
 // testElection runs one election among all drivers. Terms must never overlap, and each candidate must lead again after
 // each fault. A busy machine can end any term early, so no step requires that a leader keeps its lock.
 func testElection(t *testing.T, semanode string, drivers []driver.Config) {
-	s := newScene(t, semanode, driver.Config{})
+	runUntilJudged(t, semanode, driver.Config{}, func(s *scene) error { return runElection(s, drivers) })
+}
+
+func runElection(s *scene, drivers []driver.Config) error {
 	var candidates []candidate
 	if err := s.try(func() { candidates = s.startCandidates(drivers) }); err != nil {
-		t.Fatal(err)
+		return err
 	}
 	if len(candidates) == 0 {
-		t.Skipf("not applicable: no driver has the feature %q (see README.md)", protocol.FeatureCampaign)
+		s.t.Skipf("not applicable: no driver has the feature %q (see README.md)", protocol.FeatureCampaign)
 	}
-	t.Logf("candidates: %v", candidates)
+	s.t.Logf("candidates: %v", candidates)
 
-	err := s.try(func() {
+	return s.try(func() {
 		s.startCluster(scenario{target: nodes.Leader})
 		e := s.startElection(candidates)
 		e.forEachLeader(func(current term) { current.leave() })
@@ -35,12 +37,6 @@ func testElection(t *testing.T, semanode string, drivers []driver.Config) {
 		e.forEachLeader(e.revokeLeader)
 		e.terminateLeaders()
 	})
-	if errors.Is(err, errNotJudged) {
-		skipNotJudged(t, err)
-	}
-	if err != nil {
-		t.Errorf("%v\n\n%s", err, s.timeline())
-	}
 }
 
 // startCandidates starts a process of each driver that can campaign, or two if there is only one such driver. Their order

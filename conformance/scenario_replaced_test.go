@@ -105,7 +105,7 @@ func (s *scene) newMovableAddress() *movableAddress {
 		return new(net.Dialer).DialContext(ctx, "tcp", m.target.Load().Proxy.Addr())
 	})
 	s.must(err)
-	s.t.Cleanup(m.proxy.Close)
+	s.onClose(m.proxy.Close)
 	return m
 }
 

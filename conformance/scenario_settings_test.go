@@ -67,7 +67,7 @@ func (s *scene) warnsAndKeepsTrying(addr, cause string, vacate func()) {
 	vacate()
 	route, err := proxy.ListenAndRecord(addr, s.cluster.Endpoints()[0])
 	s.must(err)
-	s.t.Cleanup(route.Close)
+	s.onClose(route.Close)
 	s.releaseAll(patient)
 	s.awaitOneWarning(observed, addr, cause)
 }

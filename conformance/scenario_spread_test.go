@@ -4,7 +4,6 @@ package conformance
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"testing"
@@ -17,16 +16,19 @@ import (
 // testSpread spreads shards over workers of all drivers. After each event, every shard must have one worker, and the shares
 // must be even. Calls for one shard must never overlap.
 func testSpread(t *testing.T, semanode string, drivers []driver.Config) {
-	s := newScene(t, semanode, driver.Config{})
+	runUntilJudged(t, semanode, driver.Config{}, func(s *scene) error { return runSpread(s, drivers) })
+}
+
+func runSpread(s *scene, drivers []driver.Config) error {
 	var configs []driver.Config
 	if err := s.try(func() { configs = s.selectWorkers(drivers) }); err != nil {
-		t.Fatal(err)
+		return err
 	}
 	if len(configs) == 0 {
-		t.Skipf("not applicable: no driver has the feature %q (see README.md)", protocol.FeatureSpread)
+		s.t.Skipf("not applicable: no driver has the feature %q (see README.md)", protocol.FeatureSpread)
 	}
 
-	err := s.try(func() {
+	return s.try(func() {
 		s.startCluster(scenario{target: nodes.Leader}) // so every client uses the target
 		f := s.newFleet()
 		shards := shardList(13)
@@ -47,12 +49,6 @@ func testSpread(t *testing.T, semanode string, drivers []driver.Config) {
 		f.terminateAll()
 		f.endIfExcused()
 	})
-	if errors.Is(err, errNotJudged) {
-		skipNotJudged(t, err)
-	}
-	if err != nil {
-		t.Error(err)
-	}
 }
 
 // selectWorkers returns the drivers that can spread shards, in random order. A single driver is returned twice.

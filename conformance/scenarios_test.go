@@ -20,8 +20,6 @@ type scenario struct {
 	cluster nodes.Config
 	// requires lists the features without which the scenario is skipped.
 	requires features
-	// expectedFailure describes a known bug that makes the scenario fail. Such a failure is reported as a skip.
-	expectedFailure string
 }
 
 type features = []protocol.Feature

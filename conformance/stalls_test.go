@@ -4,11 +4,9 @@ package conformance
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
-	"testing"
 	"time"
 
 	"github.com/semanode/sema/conformance/internal/nodes"
@@ -18,16 +16,6 @@ import (
 
 // waiterTTL is how long the cluster keeps the queue position of a waiter that is not connected.
 const waiterTTL = 5 * time.Second
-
-// errNotJudged ends a scenario without a result. The history checks still apply.
-var errNotJudged = errors.New("not judged")
-
-// skipNotJudged skips a scenario whose failures stalls have excused. It prints to standard output, because the log of a
-// skipped test is hidden without -v.
-func skipNotJudged(t *testing.T, err error) {
-	fmt.Printf("%s: %v\n", t.Name(), err)
-	t.SkipNow()
-}
 
 // stallMeter measures how much a busy machine delays the driver, the cluster and the suite's own proxies. The lease
 // contract allows a client to lose a lock or a queue position to such a delay.

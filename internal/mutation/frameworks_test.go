@@ -39,7 +39,7 @@ func (t test) invocation(semanode string) invocation {
 	case "go":
 		return goTest(t.place, t.name)
 	case "conformance":
-		// A run that fails because it could judge too few cases has not caught the mutation.
+		// With -min-judged=0, no scenario fails only because it was not judged, which would count as a caught mutation.
 		return goTest("./conformance", "TestConformance/"+t.name+"/"+t.place,
 			"-drivers", t.place, "-python", python, "-semanode", semanode, "-min-judged=0")
 	case "pytest":
