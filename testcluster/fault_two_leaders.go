@@ -7,8 +7,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/host/memnet"
@@ -48,7 +46,7 @@ func (c *Cluster) deposeLeaderOnce(ctx context.Context, chance *rand.Rand) (read
 
 	reconnect := c.cutOffLeader(old.ID(), lateResponses)
 	defer reconnect()
-	if follower.raftFaults.StartElection(raft.ServerID(follower.id)) != nil {
+	if follower.raftFaults.StartElection() != nil {
 		return false, nil
 	}
 	return c.readAtDeposedLeader(old, successor, name)

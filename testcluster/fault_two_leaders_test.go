@@ -58,3 +58,16 @@ func TestTwoLeadersLeavesNoLocks(t *testing.T) {
 		}
 	})
 }
+
+// A node that has replaced its disk has another name in Raft. Long campaigns soon have only such nodes.
+func TestTwoLeadersWorksWithReplacedNodes(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	schedule, err := ParseSchedule("1s n1 disk-lost 30s\n1m n2 disk-lost 30s\n2m n3 disk-lost 30s\n3m all two-leaders 50s")
+	testutil.Must(t, err)
+	report := Chaos(t, ChaosOptions{Duration: 4 * time.Minute, Schedule: schedule, MinOps: 1,
+		Options: Options{ElectionTimeout: 3 * time.Second}, Workload: Workload{Clients: 1, Workers: 1}})
+	if report.Faults["disk-lost"].Proven != 3 || report.Faults[faultTwoLeaders].Proven != 1 {
+		t.Errorf("want an effect of all four faults: %v", report)
+	}
+}

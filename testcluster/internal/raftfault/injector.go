@@ -73,7 +73,7 @@ func (h *Injector) Wrap(trans raft.Transport) raft.Transport {
 
 // StartElection makes the machine's node campaign at once, as a delayed leadership transfer of an earlier leader would.
 // The current leader is not notified, and the other nodes vote although they still receive its heartbeats.
-func (h *Injector) StartElection(id raft.ServerID) error {
+func (h *Injector) StartElection() error {
 	h.mu.Lock()
 	trans := h.transport
 	h.mu.Unlock()
@@ -81,7 +81,8 @@ func (h *Injector) StartElection(id raft.ServerID) error {
 		return errors.New("the node does not use the injector's transport")
 	}
 	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
-	return trans.TimeoutNow(id, trans.LocalAddr(), req, new(raft.TimeoutNowResponse))
+	const anyMember = "" // the node's name in Raft changes if it replaces its disk
+	return trans.TimeoutNow(anyMember, trans.LocalAddr(), req, new(raft.TimeoutNowResponse))
 }
 
 // copyChance is the fraction of messages that are duplicated.
