@@ -2,6 +2,9 @@ package io.github.semanode;
 
 import jakarta.persistence.EntityManager;
 import java.util.Objects;
+import org.hibernate.Version;
+import org.hibernate.engine.spi.CascadeStyle;
+import org.hibernate.metamodel.mapping.EntityMappingType;
 
 /**
  * The token check of {@link Fence} for JPA. It needs Hibernate on the class path, because JPA itself can neither list
@@ -18,6 +21,9 @@ import java.util.Objects;
  * }</pre>
  */
 public final class JpaFence {
+    private static final String USE_JDBC =
+            "call Fence.advance on the connection of a new entity manager that uses no shared cache";
+
     private JpaFence() {}
 
     /**
@@ -33,7 +39,8 @@ public final class JpaFence {
      *
      * @throws StaleTokenException if the table has a higher token
      * @throws InvalidRequestException if the entity manager has pending changes, has no transaction, or is not
-     *     Hibernate's. A JSON or converted field counts as changed if its class does not implement {@code equals}.
+     *     that of a supported Hibernate. A JSON or converted field counts as changed if its class does not implement
+     *     {@code equals}.
      * @throws jakarta.persistence.PersistenceException if a statement fails, or the row of a loaded entity was deleted
      */
     public static void advance(EntityManager entityManager, Hold hold) {
@@ -42,9 +49,9 @@ public final class JpaFence {
         Object delegate = entityManager.getDelegate();
         String provider = delegate.getClass().getName();
         if (!provider.startsWith("org.hibernate.")) {
-            throw new InvalidRequestException("JpaFence.advance supports Hibernate, not " + provider
-                    + ": call Fence.advance on the connection of a new entity manager that uses no shared cache");
+            throw new InvalidRequestException("JpaFence.advance supports Hibernate, not " + provider + ": " + USE_JDBC);
         }
+        requireSupportedHibernate();
         // With open-in-view, Spring's proxy reports no transaction even inside one, so check Hibernate's own session.
         EntityManager session = (EntityManager) delegate;
         if (!session.isOpen() || !session.isJoinedToTransaction()) {
@@ -52,5 +59,19 @@ public final class JpaFence {
                     + " manager has no transaction: begin one first, such as with Spring's TransactionTemplate");
         }
         new HibernateFence(entityManager).advance(hold);
+    }
+
+    /**
+     * Rejects a Hibernate against which {@link HibernateFence} cannot link, which would otherwise fail only for some
+     * entities. It looks for classes, because Hibernate 6 reports the program's own version from inside a merged jar.
+     */
+    private static void requireSupportedHibernate() {
+        try {
+            Class<?> unusedAddedIn6 = EntityMappingType.class;
+            Class<?> unusedMovedIn8 = CascadeStyle.class;
+        } catch (NoClassDefFoundError e) {
+            throw new InvalidRequestException("JpaFence.advance supports Hibernate 6 and 7, not "
+                    + Version.getVersionString() + ": use Hibernate 7, or " + USE_JDBC);
+        }
     }
 }
