@@ -2,9 +2,11 @@ package httpapi
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -54,17 +56,34 @@ func BenchmarkHandler(b *testing.B) {
 	backend := &stubBackend{lock: sema.Info{Status: sema.Acquired, Name: "orders/12345", Owner: "host-a", Token: 123456,
 		Timeout: 30 * time.Second, CreatedAt: now, ExpiresAt: now.Add(30 * time.Second)}}
 	handler := New(Config{Backend: func(*http.Request) Backend { return backend }})
-	for _, bc := range []struct{ name, path, body string }{
+	const (
+		numbered = `{"name":"orders/12345","owner":"host-a","timeout":"30s","client":"b1946ac9","attempt":"7","lowestOpen":7}`
+		hold     = `{"name":"orders/12345","token":"123456"}`
+	)
+	type benchmark struct{ name, path, body string }
+	benchmarks := []benchmark{
 		{"acquire", "/v1/acquire", `{"name":"orders/12345","owner":"host-a","timeout":"30s"}`},
-		{"acquire-numbered", "/v1/acquire", `{"name":"orders/12345","owner":"host-a","timeout":"30s","client":"b1946ac9","attempt":"7","lowestOpen":7}`},
-		{"touch", "/v1/touch", `{"name":"orders/12345","token":"123456"}`},
-		{"release", "/v1/release", `{"name":"orders/12345","token":"123456"}`},
-	} {
+		{"acquire-numbered", "/v1/acquire", numbered},
+		{"touch", "/v1/touch", hold},
+		{"release", "/v1/release", hold},
+	}
+	for _, c := range [][2]string{{"acquire", numbered}, {"touch", hold}, {"release", hold}} {
+		for _, size := range []int{1, 8, maxBatchCalls} {
+			body := batchOf(slices.Repeat([]string{callOf(c[0], c[1])}, size)...)
+			benchmarks = append(benchmarks, benchmark{fmt.Sprintf("batch-%s-%d", c[0], size), batchPath, body})
+		}
+	}
+	for _, bc := range benchmarks {
 		b.Run(bc.name, func(b *testing.B) {
 			r := httptest.NewRequest(http.MethodPost, "http://127.0.0.1:7362"+bc.path, strings.NewReader(bc.body))
+			first := httptest.NewRecorder()
+			handler.ServeHTTP(first, r)
+			if strings.Contains(first.Body.String(), `"error"`) { // the status of a batch does not show failed calls
+				b.Fatal(first.Body)
+			}
 			body := new(strings.Reader)
 			r.Body = io.NopCloser(body)
-			w := &discardWriter{header: http.Header{}}
+			w := &discardWriter{header: http.Header{}, status: http.StatusOK}
 			b.ReportAllocs()
 			for b.Loop() {
 				body.Reset(bc.body)
