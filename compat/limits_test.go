@@ -1,15 +1,10 @@
 package compat_test
 
 import (
-	"bytes"
-	"errors"
-	"os"
-	"path/filepath"
-	"strings"
+	"slices"
 	"testing"
 	"testing/synctest"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema"
@@ -19,9 +14,19 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// level7 is the first build with limits. It has recorded the state after [callers.fillLimits] as a backup and as two
-// data directories: one has the limits in its log, and the other in a snapshot.
-var level7 = release{"level-7"}
+// The feature levels of a cluster of the previous release, before and after its first limit.
+const (
+	levelWithoutLimits = 6
+	levelWithLimits    = 7
+)
+
+// recordedLimits has the state after [callers.fillLimits] in a log, in a snapshot and in a backup. limits.json lists the
+// limits that the node reported.
+var recordedLimits = []recording{
+	{[]string{"limits-log.tar.gz", "limits.json"}, func(t *testing.T, r release) { checkLimits(t, r, unpack(t, r, "limits-log.tar.gz")) }},
+	{[]string{"limits-snapshot.tar.gz"}, func(t *testing.T, r release) { checkLimits(t, r, unpack(t, r, "limits-snapshot.tar.gz")) }},
+	{[]string{"limits.backup"}, func(t *testing.T, r release) { checkLimits(t, r, restore(t, r, "limits.backup")) }},
+}
 
 // setLimit sends the client's change of a limit with sequence number seq.
 func (c caller) setLimit(name string, seq uint64, permits uint32) (*semav1.SetLimitResponse, error) {
@@ -51,7 +56,8 @@ func (c caller) limits() *semav1.ListLimitsResponse {
 	return r
 }
 
-// fillLimits leaves a name whose two holders exceed its limit, a paused name, an unused name with a limit, and a cleared one.
+// fillLimits leaves a throttled name whose two holders exceed its limit, a paused name, an unused name with a limit, and a
+// cleared one. The first two have waiters.
 func (c callers) fillLimits() {
 	c.t.Helper()
 	c.as("first", weighted(1)).mustAcquire("pool", 1, false)
@@ -62,103 +68,119 @@ func (c callers) fillLimits() {
 	c.alice.mustSetLimit("unused", 4, sema.MaxPermits)
 	c.alice.mustSetLimit("cleared", 5, 0)
 	c.alice.clearLimit("cleared")
+	c.queueAtLimits(false)
 }
 
-// TestRecordLimits wrote the data of [level7]. It never replaces it.
-func TestRecordLimits(t *testing.T) {
-	if _, err := os.Stat(level7.testdata(".")); !*record || err == nil {
-		t.Skip("the data is recorded")
+// queueAtLimits queues a waiter for the throttled name, and a multi-lock for a free name and the paused one. With retry,
+// they resume their existing queue positions.
+func (c callers) queueAtLimits(retry bool) {
+	c.t.Helper()
+	first, _ := c.as("throttled", weighted(1)).enqueue("pool", retry)
+	second, _ := c.as("paused", also(&semav1.Part{Name: "paused"})).enqueue("free", retry)
+	if first != 1 || second != 1 {
+		c.t.Fatalf("the waiters have the queue positions %d and %d, want 1 and 1", first, second)
 	}
-	program := level7.program(t)
-	backup := level7.testdata("limits.backup")
+}
+
+// recordLimits writes the files of [recordedLimits].
+func recordLimits(t *testing.T) {
+	t.Helper()
+	program := previous.program(t)
+	backup := previous.testdata("limits.backup")
 	founded := newOldNode(t, "n1")
-	founded.from = level7
 	founded.serve("--peers", "n1="+founded.raft)
+	awaitMultiLocks(t, previous, founded.grpc)
 	c := newCallers(t, dial(t, founded.grpc))
 	c.fillLimits()
-	writeMessage(t, level7.testdata("limits.json"), c.alice.limits())
-	command(t, program, "snapshot", "save", backup, "--endpoints", founded.grpc)
-	founded.pack("founded")
+	writeMessage(t, previous.testdata("limits.json"), c.alice.limits())
+	command(t, program, "snapshot", "save", backup, "--force", "--endpoints", founded.grpc)
+	founded.expectLevel(levelWithLimits)
+	founded.pack("limits-log")
 
 	restored := newOldNode(t, "n1")
-	restored.from = level7
 	command(t, program, "snapshot", "restore", backup, "--id", "n1", "--data-dir", restored.dir, "--peers", "n1="+restored.raft)
 	restored.serve()
-	restored.pack("restored")
+	newCallers(t, dial(t, restored.grpc)).queueAtLimits(true)
+	restored.expectLevel(levelWithLimits)
+	restored.pack("limits-snapshot")
 }
 
-func TestRecordedLimits(t *testing.T) {
-	testutil.Slow(t)
-	t.Parallel()
-	for name, directory := range map[string]func(*testing.T) string{
-		"log":      func(t *testing.T) string { return unpack(t, level7, "founded.tar.gz") },
-		"snapshot": func(t *testing.T) string { return unpack(t, level7, "restored.tar.gz") },
-		"backup":   restoreLimits,
-	} {
-		t.Run(name, func(t *testing.T) {
-			dir := directory(t)
-			synctest.Test(t, func(t *testing.T) {
-				_, conn := openNode(t, cluster.Config{ID: "n1", DataDir: dir, Namespace: recordedNamespace})
-				checkLimits(t, conn)
-			})
-		})
-	}
-}
-
-func restoreLimits(t *testing.T) (dir string) {
-	backup, err := os.ReadFile(level7.testdata("limits.backup"))
-	testutil.Must(t, err)
-	dir = filepath.Join(t.TempDir(), "restored")
-	cfg := cluster.RestoreConfig{ID: "n1", DataDir: dir, Peers: []cluster.Peer{{ID: "n1", Addr: "127.0.0.1:7373"}}}
-	_, err = cluster.Restore(t.Context(), cfg, bytes.NewReader(backup))
-	testutil.Must(t, err)
-	return dir
-}
-
-// checkLimits checks that the state after [callers.fillLimits] is intact and enforced.
-func checkLimits(t *testing.T, conn *grpc.ClientConn) {
-	c := newCallers(t, conn)
-	if r := c.alice.mustSetLimit("pool", 1, 3); !r.GetRepeated() {
-		t.Errorf("a duplicate of the first change returned %v", r)
-	}
+// checkLimits starts a node on dir, and checks that the state after [callers.fillLimits] is intact and enforced.
+func checkLimits(t *testing.T, from release, dir string) {
 	var want semav1.ListLimitsResponse
-	readMessage(t, level7.testdata("limits.json"), &want)
-	if got := c.alice.limits(); !proto.Equal(got, &want) {
-		t.Errorf("the limits are\n%v, want\n%v", got, &want)
-	}
-	late := c.as("late", weighted(1))
-	if info, err := late.acquire("pool", 1, false); err != nil || info.GetOwner() != "first" || info.GetSharing().GetHolders() != 2 {
-		t.Errorf("a try of the limited name returned %v, %v", info, err)
-	}
-	if info, err := late.acquire("paused", 2, false); err != nil || info.GetWaitingFor() != sema.PausedName {
-		t.Errorf("a try of the paused name returned %v, %v", info, err)
-	}
-	late.mustAcquire("cleared", 3, false)
+	readMessage(t, from.testdata("limits.json"), &want)
+	synctest.Test(t, func(t *testing.T) {
+		_, conn := openNode(t, cluster.Config{ID: "n1", DataDir: dir, Namespace: recordedNamespace})
+		c := newCallers(t, conn)
+		if r := c.alice.mustSetLimit("pool", 1, 3); !r.GetRepeated() {
+			t.Errorf("a duplicate of the first change returned %v", r)
+		}
+		if got := c.alice.limits(); !proto.Equal(got, &want) {
+			t.Errorf("the limits are\n%v, want\n%v", got, &want)
+		}
+		late := c.as("late", weighted(1))
+		info, err := late.acquire("pool", 1, false)
+		if err != nil || info.GetOwner() != "first" || info.GetSharing().GetHolders() != 2 {
+			t.Errorf("a try of the throttled name returned %v, %v", info, err)
+		}
+		late.expectPaused("paused", 2)
+		late.mustAcquire("cleared", 3, false)
+
+		// The recorded waiters are granted before they resume, so they cannot have queued anew.
+		c.alice.clearLimit("pool")
+		c.alice.clearLimit("paused")
+		c.alice.expectHolder("pool", "throttled")
+		c.alice.expectHolder("paused", "paused")
+	})
 }
 
-// The first limit waits until no node runs abcf784b. The commands of that release then obey a pause.
-func TestRollingUpgradeDelaysFirstLimit(t *testing.T) {
+// expectHolder checks that owner is one of the holders of a name.
+func (c caller) expectHolder(name, owner string) {
+	c.t.Helper()
+	r, err := c.sema.Get(c.context(), &semav1.GetRequest{Name: name, Holders: 10})
+	hasOwner := func(info *semav1.Info) bool { return info.GetOwner() == owner }
+	if err != nil || !slices.ContainsFunc(r.GetHolders(), hasOwner) {
+		c.t.Errorf("%s is %v, %v; want the holder %s", name, r, err, owner)
+	}
+}
+
+// expectPaused checks that the client's acquire with sequence number seq is refused because of a pause.
+func (c caller) expectPaused(name string, seq uint64) {
+	c.t.Helper()
+	if info, err := c.acquire(name, seq, false); err != nil || info.GetWaitingFor() != sema.PausedName {
+		c.t.Errorf("a try of the paused name returned %v, %v", info, err)
+	}
+}
+
+// checkFirstLimit checks that a cluster that has never had a limit accepts one.
+func (c callers) checkFirstLimit() {
+	c.t.Helper()
+	operator := c.as("first-limit", nil)
+	operator.mustSetLimit("first-limit", 1, 0)
+	operator.expectPaused("first-limit", 2)
+}
+
+// A pause from before the upgrade stays in force at every step, and the commands of both versions can change limits.
+func TestRollingUpgradeKeepsLimits(t *testing.T) {
 	t.Parallel()
 	oldProgram := previous.program(t)
 	c := startMixed(t, previous, nil, nil)
-	operator := newCallers(t, dial(t, c.grpc[0])).alice
-	for _, step := range upgradeSteps[:len(upgradeSteps)-1] {
-		c.advance(step)
-		_, err := operator.setLimit("job", 1, 0)
-		if !errors.Is(err, sema.ErrUpgrading) {
-			t.Fatalf("after the step %+v: got %v, want ErrUpgrading", step, err)
-		}
-		if newLeader := step.leader == 0; newLeader && !strings.Contains(err.Error(), "n3 (older version)") {
-			t.Errorf("the error does not name the old node: %v", err)
-		}
-	}
-	c.advance(upgradeSteps[len(upgradeSteps)-1])
-	operator.mustSetLimit("job", 1, 0)
-	if code, _ := run(t, oldProgram, c.args("acquire", "job")...); code != 3 {
-		t.Errorf("a try of the paused name exited with %d, want 3", code)
-	}
+	c.run(oldProgram, "limit", "job", "0")
 	waiter := c.queue(oldProgram, "job")
 	testutil.Until(t, "the waiter is queued", func() bool { return c.get("job").Waiting == 1 })
-	operator.clearLimit("job")
+	for _, step := range upgradeSteps {
+		c.advance(step)
+		if got := c.get("job"); got.Waiting != 1 || got.token() != 0 {
+			t.Errorf("%+v: the paused name is %+v, want a waiter and no holder", step, got)
+		}
+		for _, by := range []string{oldProgram, current.program(t)} {
+			c.run(by, "limit", "other", "0")
+			if code, _ := run(t, by, c.args("acquire", "other")...); code != 3 {
+				t.Errorf("%+v: a try of a paused name exited with %d, want 3", step, code)
+			}
+			c.run(by, "limit", "other", "--clear")
+		}
+	}
+	c.run(oldProgram, "limit", "job", "--clear")
 	waiter.AwaitOutput()
 }

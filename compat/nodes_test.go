@@ -1,7 +1,6 @@
 package compat_test
 
 import (
-	"syscall"
 	"testing"
 
 	"github.com/semanode/sema/internal/network/loopback"
@@ -36,18 +35,6 @@ func startOpenNode(t *testing.T, r release) string {
 	n := newSingleNode(t)
 	n.serve(t, r)
 	awaitMultiLocks(t, r, n.addr)
-	return n.addr
-}
-
-// startUpgradedNode is like startOpenNode, but the previous release has created the cluster and granted its first lock.
-// The next token is therefore 2 with either version, which allows a comparison of their responses.
-func startUpgradedNode(t *testing.T, r release, flags ...string) string {
-	t.Helper()
-	n := newSingleNode(t)
-	creator := n.serve(t, previous)
-	awaitMultiLocks(t, previous, n.addr)
-	creator.Stop(syscall.SIGTERM)
-	n.serve(t, r, flags...)
 	return n.addr
 }
 

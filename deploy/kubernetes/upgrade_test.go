@@ -7,7 +7,7 @@ import (
 )
 
 // previousRelease is the release from which a rolling upgrade must work.
-const previousRelease = "abcf784b"
+const previousRelease = "24a90669"
 
 // TestUpgradeFromRelease upgrades an installation of the previous release in place, and rolls its image back, while
 // clients hold locks.
