@@ -122,7 +122,7 @@ func TestOnlyTheFirstValidLimitRaisesFeatureLevel(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if level := h.leader().Level(); level != fsm.LevelSwap {
-			t.Fatalf("without a limit, the feature level is %d, want that of abcf784b", level)
+			t.Fatalf("without a limit, the feature level is %d, want the automatic one", level)
 		}
 		setLimit(t, c, "a", 1)
 		if level := h.leader().Level(); level != fsm.LevelLimits {

@@ -10,8 +10,8 @@ import (
 	"github.com/semanode/sema/internal/wire"
 )
 
-// The checks in copies.go rely on every member to identify its process, which the oldest releases do not. A starting node
-// therefore exits if it finds a member with an unsupported protocol, and a leader neither adds nor moves such a node.
+// A node works only with nodes of the previous release or a later one. A starting node therefore exits if it finds a member
+// with an unsupported protocol, and a leader neither adds nor moves such a node.
 //
 // A node exits only before it admits Raft traffic, so the previous binary can still open its data. A running node never
 // exits, because one old binary that is started by mistake could otherwise stop the cluster.

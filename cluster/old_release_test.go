@@ -26,11 +26,8 @@ func (i fixedIdentity) Identify(discovery.Introduction) discovery.Identity {
 	return discovery.Identity(i)
 }
 
-// tooOld makes an identity that of a release that reports neither a protocol nor its process.
-func tooOld(i *discovery.Identity) {
-	i.Protocol = 0
-	i.Process = [16]byte{}
-}
+// tooOld makes an identity that of a release that states no protocol.
+func tooOld(i *discovery.Identity) { i.Protocol = 0 }
 
 // replaceWithOtherRelease stops a node, and serves only discovery at its address, with a changed identity.
 func (h *harness) replaceWithOtherRelease(id string, change func(*discovery.Identity)) (stop func()) {
@@ -64,7 +61,7 @@ func (h *harness) serveIdentity(id, addr string, identity discovery.Identity) (s
 func (h *harness) expectRefusal(id, old string) {
 	h.t.Helper()
 	err := h.awaitExit(id)
-	for _, want := range []string{"node " + old + " at", "too old", "stop all nodes", "abcf784b"} {
+	for _, want := range []string{"node " + old + " at", "too old", "stop all nodes", "24a90669"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			h.t.Errorf("%s stopped with %v, want %q", id, err, want)
 		}
@@ -89,9 +86,9 @@ func TestStartingMemberExitsIfAnotherIsTooOld(t *testing.T) {
 
 func TestMemberStartsBesideSupportedProtocols(t *testing.T) {
 	for name, change := range map[string]func(*discovery.Identity){
-		"none stated, as in abcf784b": func(i *discovery.Identity) { i.Protocol = 0 },
-		"a later one":                 func(i *discovery.Identity) { i.Protocol = wire.CurrentProtocol + 1 },
-		"too old, but not a member":   func(i *discovery.Identity) { tooOld(i); i.Member = "" },
+		"that of 24a90669":          func(i *discovery.Identity) { i.Protocol = 2 },
+		"a later one":               func(i *discovery.Identity) { i.Protocol = wire.CurrentProtocol + 1 },
+		"too old, but not a member": func(i *discovery.Identity) { tooOld(i); i.Member = "" },
 	} {
 		runSimulated(t, name, func(t *testing.T) {
 			h := startHarness(t, 3, nil)
@@ -133,7 +130,6 @@ func TestNewNodeExitsIfClusterIsTooOld(t *testing.T) {
 	})
 }
 
-// Two nodes that do not identify their process look alike, so a leader that moved one could take a copy for its original.
 func TestLeaderNeitherAddsNorMovesNodeThatIsTooOld(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)

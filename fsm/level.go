@@ -19,7 +19,7 @@ const (
 	Level = LevelLimits // the highest level that this build supports
 
 	// AutomaticLevel is the level to which a leader raises a cluster by itself. It raises it further only for a command
-	// that needs it, so that a cluster that never sets a limit can roll back to abcf784b.
+	// that needs it, so a cluster that never sets a limit stays at this level.
 	AutomaticLevel = LevelSwap
 )
 

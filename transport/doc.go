@@ -20,8 +20,6 @@
 // directory. A message is at most 1 MiB. The protocol also uses these metadata keys:
 //
 //   - "sema-forwarded" marks a forwarded call.
-//   - "sema-free-probes", in the response header of Exchange, means that empty calls do not count
-//     toward the caller's request rate.
 //   - "sema-id-only" makes Status return only the cluster's ID. Like a health check, that needs no
 //     permission, counts toward no limit and is not audited.
 //   - "sema-keepalive" requests periodic empty messages on a watch. A node that sends them repeats

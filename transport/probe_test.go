@@ -3,7 +3,6 @@ package transport_test
 import (
 	"testing"
 
-	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -24,9 +23,6 @@ func TestProbesDoNotCountTowardRate(t *testing.T) {
 			if err != nil || len(resp.GetAnswers()) != 1 {
 				t.Fatalf("got %v, %v for a probe, want one response", resp, err)
 			}
-		}
-		if header, _ := stream.Header(); len(header[wire.FreeProbesKey]) == 0 {
-			t.Errorf("the header %v lacks %s", header, wire.FreeProbesKey)
 		}
 		if err := namedCalls["Status"](testContext(t), client, ""); err != nil {
 			t.Errorf("the probes have used up the rate: %v", err)

@@ -149,8 +149,7 @@ func Fetch(ctx context.Context, addr string, dial func(ctx context.Context, addr
 		Member: m.GetMember(), Founded: m.GetFounded(), Known: idFromWire(m.GetKnown()), MembershipIndex: m.GetMembershipIndex(),
 		IsMember: m.GetIsMember(), LeaderRaftAddr: m.GetLeaderRaftAddr(), Level: int(m.GetLevel()),
 		MemberRaftAddr: m.GetMemberRaftAddr(), Process: idFromWire(m.GetProcess()), Namespace: m.GetNamespace(),
-		ClockTokens: m.GetClockTokens()}
-	i.Protocol = wire.ProtocolFromWire(m.GetProtocol(), i.Process != [16]byte{})
+		ClockTokens: m.GetClockTokens(), Protocol: wire.Protocol(m.GetProtocol())}
 	if wire.ValidateNodeID(i.ID) != nil {
 		return i, &sema.InvalidError{Field: "id", Value: i.ID[:min(len(i.ID), 64)], Limit: "a node ID"}
 	}

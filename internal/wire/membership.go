@@ -25,14 +25,13 @@ type JoinRequest struct {
 // JoinToWire encodes a request.
 func JoinToWire(r JoinRequest) *semav1.JoinRequest {
 	return &semav1.JoinRequest{Id: r.ID, Incarnation: r.Incarnation[:], RaftAddr: r.RaftAddr, Level: uint32(r.Level),
-		Moves: r.Moves, Access: r.Access, Protocol: uint32(r.Protocol),
-		SupportsClockTokens: r.Protocol.Supported()} // a leader of abcf784b reads it
+		Moves: r.Moves, Access: r.Access, Protocol: uint32(r.Protocol)}
 }
 
 // JoinFromWire decodes a request. It does not validate the result.
 func JoinFromWire(m *semav1.JoinRequest) (JoinRequest, error) {
 	r := JoinRequest{ID: m.GetId(), RaftAddr: m.GetRaftAddr(), Moves: m.GetMoves(), Level: int(m.GetLevel()),
-		Access: m.GetAccess(), Protocol: ProtocolFromWire(m.GetProtocol(), m.GetSupportsClockTokens())}
+		Access: m.GetAccess(), Protocol: Protocol(m.GetProtocol())}
 	if n := len(m.GetIncarnation()); n != 0 && n != len(r.Incarnation) {
 		return r, &sema.InvalidError{Field: "incarnation", Value: strconv.Itoa(n) + " bytes", Limit: "0 or 16 bytes"}
 	}

@@ -14,20 +14,15 @@ func TestProtocolOfJoinRequest(t *testing.T) {
 	}{
 		"this build": {JoinToWire(JoinRequest{Protocol: CurrentProtocol}), CurrentProtocol, true},
 		"later":      {&semav1.JoinRequest{Protocol: 9}, 9, true},
-		"abcf784b":   {&semav1.JoinRequest{SupportsClockTokens: true}, OldestProtocol, true},
-		"too old":    {&semav1.JoinRequest{}, 0, false},
-		"forwarded":  {JoinToWire(JoinRequest{}), 0, false},
+		"24a90669":   {&semav1.JoinRequest{Protocol: 2}, 2, true},
+		"none":       {&semav1.JoinRequest{}, 0, false},
+		// A follower of 24a90669 forwards the request of its predecessor with this number.
+		"too old":   {&semav1.JoinRequest{Protocol: 1}, 1, false},
+		"forwarded": {JoinToWire(JoinRequest{}), 0, false},
 	} {
 		got, err := JoinFromWire(tc.request)
 		if err != nil || got.Protocol != tc.want || got.Protocol.Supported() != tc.supported {
 			t.Errorf("%s: got %d, %v; want %d, which is supported: %v", name, got.Protocol, err, tc.want, tc.supported)
 		}
-	}
-}
-
-// A leader of abcf784b rejects a node without this field if the cluster has clock tokens.
-func TestJoinRequestStatesSupportForClockTokens(t *testing.T) {
-	if !JoinToWire(JoinRequest{Protocol: CurrentProtocol}).GetSupportsClockTokens() {
-		t.Error("the request lacks supports_clock_tokens")
 	}
 }

@@ -119,8 +119,7 @@ type IdentifyResponse struct {
 	Namespace string `protobuf:"bytes,17,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// True if the node is configured for clock tokens, or its state has them.
 	ClockTokens bool `protobuf:"varint,18,opt,name=clock_tokens,json=clockTokens,proto3" json:"clock_tokens,omitempty"`
-	// The number of the node's protocol. A starting node exits if a member's is too low. 0 means 1 if
-	// process is set, because abcf784b states none.
+	// The number of the node's protocol. A starting node exits if a member's is too low.
 	Protocol      uint32 `protobuf:"varint,19,opt,name=protocol,proto3" json:"protocol,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -3498,10 +3498,7 @@ type JoinRequest struct {
 	Level uint32 `protobuf:"varint,5,opt,name=level,proto3" json:"level,omitempty"`
 	// See Node.access.
 	Access string `protobuf:"bytes,6,opt,name=access,proto3" json:"access,omitempty"`
-	// True in every supported release. A leader of abcf784b requires it in a cluster with clock tokens.
-	SupportsClockTokens bool `protobuf:"varint,7,opt,name=supports_clock_tokens,json=supportsClockTokens,proto3" json:"supports_clock_tokens,omitempty"`
-	// The number of the node's protocol. The leader rejects a node whose number is too low. 0 means 1
-	// if supports_clock_tokens is set, because abcf784b states none.
+	// The number of the node's protocol. The leader rejects a node whose number is too low.
 	Protocol      uint32 `protobuf:"varint,8,opt,name=protocol,proto3" json:"protocol,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3577,13 +3574,6 @@ func (x *JoinRequest) GetAccess() string {
 		return x.Access
 	}
 	return ""
-}
-
-func (x *JoinRequest) GetSupportsClockTokens() bool {
-	if x != nil {
-		return x.SupportsClockTokens
-	}
-	return false
 }
 
 func (x *JoinRequest) GetProtocol() uint32 {
@@ -3967,8 +3957,7 @@ type Call struct {
 	// How long the caller will wait, counted from now. 0 means as long as the stream is open.
 	TimeoutMicros uint64 `protobuf:"varint,2,opt,name=timeout_micros,json=timeoutMicros,proto3" json:"timeout_micros,omitempty"`
 	// A call without a request serves as a probe, because the node rejects it at once, normally as
-	// UNIMPLEMENTED. It does not count toward the caller's request rate. The key "sema-free-probes" in the
-	// stream's response header announces that to the Go client of abcf784b. The response shows that the node reads
+	// UNIMPLEMENTED. It does not count toward the caller's request rate. The response shows that the node reads
 	// the stream, but not that it has a leader. HTTP/2 pings are allowed only every 5 s.
 	//
 	// Types that are valid to be assigned to Request:
@@ -4212,7 +4201,7 @@ func (*Cancel) Descriptor() ([]byte, []int) {
 }
 
 // ChargedCall is a call that a follower forwards for an authenticated client. It wraps the request,
-// so that a leader cannot ignore the account. This is also the format of abcf784b.
+// so that a leader cannot ignore the account.
 type ChargedCall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The client's identity and limits, as in the "sema-account-bin" metadata. Only the Raft port
@@ -5218,16 +5207,15 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\vdisk_needed\x18\x06 \x01(\x04R\n" +
 	"diskNeeded\x12\x14\n" +
 	"\x05least\x18\a \x01(\x04R\x05least\x12\x19\n" +
-	"\bleast_of\x18\b \x01(\tR\aleastOf\"\xf0\x01\n" +
+	"\bleast_of\x18\b \x01(\tR\aleastOf\"\xd9\x01\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\fR\vincarnation\x12\x1b\n" +
 	"\traft_addr\x18\x03 \x01(\tR\braftAddr\x12\x14\n" +
 	"\x05moves\x18\x04 \x01(\bR\x05moves\x12\x14\n" +
 	"\x05level\x18\x05 \x01(\rR\x05level\x12\x16\n" +
-	"\x06access\x18\x06 \x01(\tR\x06access\x122\n" +
-	"\x15supports_clock_tokens\x18\a \x01(\bR\x13supportsClockTokens\x12\x1a\n" +
-	"\bprotocol\x18\b \x01(\rR\bprotocol\"$\n" +
+	"\x06access\x18\x06 \x01(\tR\x06access\x12\x1a\n" +
+	"\bprotocol\x18\b \x01(\rR\bprotocolJ\x04\b\a\x10\bR\x15supports_clock_tokens\"$\n" +
 	"\fJoinResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"#\n" +
 	"\x11FindMemberRequest\x12\x0e\n" +

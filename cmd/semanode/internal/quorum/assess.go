@@ -27,23 +27,23 @@ func Query(ctx context.Context, c *client.Client) (Sample, error) {
 	return Sample{Status: status, Views: views}, err
 }
 
-// checkReleases returns an error if a member runs a release that is too old for a rolling upgrade to this one. Such a node
-// reports no member name, and also drops those of its peers, so one view with the name is enough.
+// checkReleases returns an error if a member runs a release that is too old for a rolling upgrade to this one. The oldest
+// releases drop the feature levels of their peers, so the highest level in any view counts.
 func (s Sample) checkReleases() error {
-	hasName := map[string]bool{}
+	maxLevels := map[string]int{}
 	for _, view := range s.Views {
 		for _, n := range view.Status.Nodes {
 			respondedAsMember := view.Status.ClusterID != "" && n.Err == "" && n.State != "joining"
 			if respondedAsMember {
-				hasName[n.ID] = hasName[n.ID] || n.Member != ""
+				maxLevels[n.ID] = max(maxLevels[n.ID], n.MaxLevel)
 			}
 		}
 	}
-	maps.DeleteFunc(hasName, func(_ string, has bool) bool { return has })
-	if len(hasName) == 0 {
+	maps.DeleteFunc(maxLevels, func(_ string, level int) bool { return level >= wire.OldestMaxLevel })
+	if len(maxLevels) == 0 {
 		return nil
 	}
-	tooOld := strings.Join(slices.Sorted(maps.Keys(hasName)), ", ")
+	tooOld := strings.Join(slices.Sorted(maps.Keys(maxLevels)), ", ")
 	return Permanent(fmt.Errorf("the release on %s is too old to work with this one: %s", tooOld, wire.UpgradePaths))
 }
 

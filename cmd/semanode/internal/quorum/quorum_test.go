@@ -22,7 +22,8 @@ func view(size int, changes ...func(*node)) sema.ClusterStatus {
 	st := sema.ClusterStatus{ClusterID: "c"}
 	for i := range size {
 		id := fmt.Sprint("n", i+1)
-		st.Nodes = append(st.Nodes, node{ID: id, Member: id, Voter: true, State: "follower", Term: 4, Level: 6, CommitIndex: 100, AppliedIndex: 100})
+		st.Nodes = append(st.Nodes, node{ID: id, Member: id, Voter: true, State: "follower", Term: 4, Level: 6, MaxLevel: 7,
+			CommitIndex: 100, AppliedIndex: 100})
 	}
 	st.Nodes[0].State = "leader"
 	st.Nodes[0].Leader = true
@@ -36,9 +37,12 @@ func up(*node) {}
 func down(n *node) {
 	*n = node{ID: n.ID, Voter: n.Voter, State: "unreachable", Err: "connection refused"}
 }
-func emptyDisk(n *node) { *n = node{ID: n.ID, Member: n.Member, Voter: n.Voter, State: "follower"} }
-func tooOld(n *node)    { n.Member = "" }
-func nonVoter(n *node)  { n.Voter = false }
+func emptyDisk(n *node) {
+	*n = node{ID: n.ID, Member: n.Member, Voter: n.Voter, State: "follower", MaxLevel: n.MaxLevel}
+}
+func tooOld(n *node)   { n.MaxLevel = 6 }
+func noLevel(n *node)  { n.MaxLevel = 0 }
+func nonVoter(n *node) { n.Voter = false }
 
 func fullHistory(n *node)   { n.Warnings = "the history is full, with details" }
 func badAccessFile(n *node) { n.Warnings = "another warning\naccess file rejected, with details" }
@@ -114,7 +118,7 @@ func TestFaultTolerant(t *testing.T) {
 		"rejected by non-voter":  {sampleOf(view(4, func(n *node) { badAccessFile(n); nonVoter(n) })), ""},
 		"too old":                {sampleOf(view(5, tooOld)), "the release on n5 is too old to work with this one: either stop all nodes"},
 		"non-voter too old":      {sampleOf(view(4, func(n *node) { tooOld(n); nonVoter(n) })), "on n4 is too old"},
-		"endpoint too old":       {sampleOf(view(3, tooOld, tooOld, tooOld), view(3, tooOld)), "on n3 is too old"},
+		"endpoint too old":       {sampleOf(view(3, noLevel, noLevel, noLevel), view(3, noLevel)), "on n3 is too old"},
 		"no leader":              {sampleOf(view(3, up, up, down)), "can reach a leader"},
 		"two clusters":           {sampleOf(twoClusters), "different clusters"},
 		"deposed leader":         {sampleOf(deposedLeader), "1 of 3 voters"},
