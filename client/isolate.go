@@ -10,19 +10,14 @@ import (
 	"github.com/semanode/sema/internal/session"
 )
 
-// isolateCall marks the lock of a call of [sema.Isolate], which belongs to a fork and is acquired on a goroutine of its own.
-type isolateCall struct {
-	stack callStack // of the program's call
-}
-
-// newLocker lets [sema.Isolate] use [Client.Lock]. It must be called on the goroutine that called Isolate.
+// newLocker lets [sema.Isolate] use [Client.Lock].
 func (c *Client) newLocker(terms *sema.Terms) session.Locker {
 	var opts LockOptions
 	if terms != nil {
 		opts = LockOptions{Permits: terms.Permits, Weight: terms.Weight, Shared: terms.Shared, AtLeast: terms.AtLeast,
 			AtMost: terms.AtMost, Also: slices.Collect(terms.Also.All())}
 	}
-	opts.isolate = &isolateCall{stack: currentStack()}
+	opts.ofFork = true
 	return func(ctx context.Context, name, owner string, ttl time.Duration, notify func(sema.Place)) (sema.Info, lease.Held, error) {
 		opts := opts
 		opts.Owner = owner
@@ -40,11 +35,3 @@ func (c *Client) newLocker(terms *sema.Terms) session.Locker {
 type isolatedLock struct{ *Lock }
 
 func (l isolatedLock) Lease() *lease.Lease { return l.lease }
-
-// assignToFork makes reads of the Client report the lock as another client's, and records where the program acquired it.
-func (r *renewal) assignToFork(call *isolateCall) {
-	r.names = nil
-	if r.origin != nil {
-		r.origin.stack = call.stack
-	}
-}

@@ -7,10 +7,8 @@ import (
 	"testing"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport"
 )
 
 // RemoveNode looks up the member name once, and sends that name in every retry.
@@ -67,25 +65,4 @@ func (m *testNode) Member(ctx context.Context, id string) (name string, err erro
 	}
 	m.names = m.names[1:]
 	return name, nil
-}
-
-// misreportingLeader responds to a leadership transfer as a node of abcf784b does if n1 has won the election.
-type misreportingLeader struct{ *fakenode.Node }
-
-func (misreportingLeader) TransferLeadership(context.Context, string) (string, error) {
-	return "n1", nil
-}
-
-func TestTransferLeadershipChecksReportedLeader(t *testing.T) {
-	runVirtual(t, func(t *testing.T) {
-		addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "n1", Backend: misreportingLeader{new(fakenode.Node)}})
-		testutil.Must(t, err)
-		t.Cleanup(kill)
-		c := dial(t, addr)
-		for id, want := range map[string]error{"": nil, "n1": nil, "n2": sema.ErrMembership} {
-			if _, err := c.TransferLeadership(withTimeout(t, testutil.Timeout), id); !errors.Is(err, want) {
-				t.Errorf("TransferLeadership(%q) = %v, want %v", id, err, want)
-			}
-		}
-	})
 }

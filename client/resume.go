@@ -74,7 +74,7 @@ func (c *Client) resume(ctx context.Context, name string, token uint64, opts Res
 	l := &Lock{client: c, info: info, resumed: true, validFor: ttl - sema.DriftMargin(ttl), unlocking: make(chan struct{}, 1)}
 	l.renewal = c.keepAlive.newRenewal(info, lease.NewWatched(ctx, sent, l.validFor-timing.windDown(), sema.ErrLost))
 	l.marked = mark
-	l.names = allNames(name, info.Sharing().Also)
+	l.names = allNames(name, info.Sharing().Also.All())
 	switch {
 	case ctx.Err() != nil:
 		err = apierror.WithKind(sema.ErrNoLeader, apierror.FromContext(ctx))
