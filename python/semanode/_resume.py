@@ -30,7 +30,6 @@ class ResumedLock(Lock):
         self._default_wind_down = default_wind_down
 
     def __reduce__(self) -> tuple[Any, ...]:
-        # A worker of abcf784b accepts further state, but no further argument.
         return ResumedLock, (self._client, self._options, self._token), {"_default_wind_down": self._default_wind_down}
 
     def _new_entry(self, wait: float | None, frame: FrameType | None, *, blocking: bool) -> Entry:

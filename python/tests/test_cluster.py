@@ -272,7 +272,7 @@ async def test_tls_authenticates_by_certificate_or_token(tls_cluster: Nodes, nam
 
 GRANTED = (
     200,
-    {"status": "ACQUIRED", "name": "x", "owner": "tester", "token": "7", "timeout": "10m0s", "fence": "7"},
+    {"status": "ACQUIRED", "name": "x", "owner": "tester", "token": "7", "timeout": "10m0s", "fence": "7", "weight": 1},
 )
 RELEASED = 200, {"name": "x", "token": "7", "released": True}
 PROXY = 502, b"<html>Bad Gateway</html>"

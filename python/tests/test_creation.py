@@ -50,7 +50,7 @@ class Recreated:
             return delay, 200, {"name": name, "holders": [lock | {"holderToken": "7"}], "holding": 1, "waiting": 0}
         if operation == "acquire" and name in self.busy:
             return delay, 409, {"status": "OWNED_BY_SOMEONE_ELSE", "name": name}
-        return delay, 200, Template(lock, status="ACQUIRED", token="7")
+        return delay, 200, Template(lock, status="ACQUIRED", token="7", weight=1)
 
     def count(self, operation: str) -> int:
         """Return the number of requests that named the token."""

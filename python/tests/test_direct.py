@@ -31,7 +31,7 @@ def http(status: int, body: object, headers: str = "") -> bytes:
 
 
 def granted(token: int = 7, **fields: object) -> bytes:
-    return http(200, {"status": "ACQUIRED", "name": "a", "token": str(token), "timeout": "30s", **fields})
+    return http(200, {"status": "ACQUIRED", "name": "a", "token": str(token), "timeout": "30s", "weight": 1, **fields})
 
 
 def released(token: int, name: str = "a") -> bytes:

@@ -464,7 +464,7 @@ async def test_heartbeat_counts_as_the_first_contact(warnings: Warnings) -> None
 
 
 def grant(token: int) -> bytes:
-    body = {"status": "ACQUIRED", "name": "a", "owner": "me", "token": str(token), "timeout": "30s"}
+    body = {"status": "ACQUIRED", "name": "a", "owner": "me", "token": str(token), "timeout": "30s", "weight": 1}
     return line({"status": 200, "body": body})
 
 

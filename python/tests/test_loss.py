@@ -19,7 +19,7 @@ from semanode.testing import FakeCluster
 
 
 def grant(ttl: str):
-    return 200, {"status": "ACQUIRED", "name": "a", "token": "7", "timeout": ttl}
+    return 200, {"status": "ACQUIRED", "name": "a", "token": "7", "timeout": ttl, "weight": 1}
 
 
 def skip_ahead(monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:

@@ -16,7 +16,7 @@ from semanode._model import Part, Terms
 from semanode._transport._cluster import Cluster
 
 TTL = timedelta(seconds=30)
-GRANT = {"status": "ACQUIRED", "name": "a", "owner": "me", "token": "7", "timeout": "30s"}
+GRANT = {"status": "ACQUIRED", "name": "a", "owner": "me", "token": "7", "timeout": "30s", "weight": 1}
 REFUSAL = {"status": "OWNED_BY_SOMEONE_ELSE", "name": "a"}
 RELEASE = {"name": "a", "token": "7", "released": True}
 

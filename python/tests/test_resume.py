@@ -11,14 +11,14 @@ from datetime import timedelta
 from functools import partial
 
 import pytest
+from scripted import ScriptedNode
 from support import cut, eventually, held_elsewhere, no_fault, on_io_thread, output_of, wait_until
 
 import semanode
 from semanode import Client, InvalidRequest, LockLost, LockRevoked, Terms, fence
+from semanode._backend import Renewal
 from semanode._leases._lease import renewing
-from semanode._leases._nesting import Command
 from semanode._runtime import _timeouts
-from semanode._transport import _wire
 from semanode.testing import FakeCluster
 
 
@@ -314,37 +314,21 @@ def test_first_of_several_holders_is_not_exclusive(cluster, name, mode):
         advance_fence(lock)
 
 
-@pytest.fixture
-def omitted_mode(network, monkeypatch):
-    """Renewals omit the permit limit."""
-
-    async def renew(*_):
-        return _wire.to_renewed_hold(
-            {"status": "ACQUIRED", "name": "a", "token": "1", "timeout": "30s", "slots": [0], "fence": "1"}
-        )
-
-    monkeypatch.setattr(network, "renew", renew)
+GRANT_WITHOUT_MODE = 200, {"status": "ACQUIRED", "name": "a", "token": "7", "timeout": "3s", "slots": [0], "fence": "7"}
 
 
-def test_touch_token_reports_exclusive_lock_if_node_omits_mode(client, omitted_mode):
-    assert client.touch_token("a", 1).result().terms == Terms()
+async def test_lock_of_unknown_mode_is_neither_resumed_nor_reported():
+    async with ScriptedNode(GRANT_WITHOUT_MODE) as node, Client(node.address) as client:
+        with pytest.raises(semanode.Upgrading, match="too old"):
+            await client.touch_token("a", 7)
+        with pytest.raises(semanode.Upgrading, match="too old"):
+            await client.resume("a", 7).acquire_async()
 
 
-def test_self_deadlock_reports_exclusive_lock_if_node_omits_mode(client, network, omitted_mode, monkeypatch):
-    async def get(*_):
-        raise semanode.Denied("no read")
-
-    detached(client)
-    monkeypatch.setattr(network, "get", get)
-    monkeypatch.setattr("semanode._leases._nesting.enclosing_commands", lambda: [Command(name="a", token=1, owner="")])
-    with pytest.raises(semanode.SelfDeadlock) as deadlock:
-        client.lock("a").acquire(timeout=10)
-    assert deadlock.value.holder.terms == Terms()
-
-
-def test_fence_rejects_unknown_mode(client, omitted_mode):
-    with client.resume("a", 1) as lock, pytest.raises(InvalidRequest, match="too old"):
-        advance_fence(lock)
+async def test_renewal_of_a_lease_needs_no_mode():
+    async with ScriptedNode(GRANT_WITHOUT_MODE) as node, Client(node.address) as client:
+        hold = await client._session().backend.renew("a", 7, renewal=Renewal())
+        assert hold.token == 7
 
 
 def test_step_survives_failover(cluster, name):

@@ -23,7 +23,7 @@ from semanode.testing import FakeCluster
 
 FILE_LIMIT = "import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (%d, %d))"
 REFUSED = 409, {"status": "OWNED_BY_SOMEONE_ELSE", "name": "a", "holder": "other"}
-GRANTED = 200, {"status": "ACQUIRED", "name": "a", "token": "7", "timeout": "30s"}
+GRANTED = 200, {"status": "ACQUIRED", "name": "a", "token": "7", "timeout": "30s", "weight": 1}
 
 linux = pytest.mark.skipif(sys.platform != "linux", reason="counts the files in /proc")
 

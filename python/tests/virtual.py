@@ -206,7 +206,11 @@ async def connected(*nodes: FakeNode) -> AsyncIterator[Cluster]:
 
 
 def success(delay: float) -> Reply:
-    return delay, 200, Template(status="ACQUIRED", name="a", owner="me", token=str(next(serial)), timeout="30s")
+    return (
+        delay,
+        200,
+        Template(status="ACQUIRED", name="a", owner="me", token=str(next(serial)), timeout="30s", weight=1),
+    )
 
 
 def no_leader(delay: float = 0) -> Reply:

@@ -4,18 +4,16 @@
 """
 
 import re
-from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import lru_cache
 from typing import Any
 from urllib.parse import quote
 
 from semanode._backend import Outcome, Under
-from semanode._errors import InvalidRequest
+from semanode._errors import InvalidRequest, Upgrading
 from semanode._history import EndCause, History, HistoryGap, HistoryRecord, HistorySummary, Query, Ranking, Usage
 from semanode._model import (
     EXCLUSIVE,
-    UNKNOWN_PERMITS,
     Change,
     ClusterStatus,
     Cutoff,
@@ -182,17 +180,12 @@ def to_own_hold(of: dict[str, Any]) -> Hold:
     )
 
 
-def to_renewed_hold(of: dict[str, Any]) -> Hold:
-    """Read the response to a renewal. If the node omits the mode, the slots show all of it but the permit limit."""
+def to_hold_with_mode(of: dict[str, Any]) -> Hold:
+    """Read a grant whose mode the caller does not know. Without its mode, a semaphore would pass as exclusive."""
     hold = to_own_hold(of)
-    if "weight" in of:
-        return hold
-    is_shared = bool(hold.fence) and not hold.slots
-    if is_shared:
-        terms = replace(hold.terms, shared=True)
-    else:
-        terms = replace(hold.terms, permits=UNKNOWN_PERMITS, weight=len(hold.slots) or 1)
-    return replace(hold, terms=terms)
+    if "weight" not in of:
+        raise Upgrading("the node is too old to report the lock's mode: upgrade the nodes", name=hold.name)
+    return hold
 
 
 def to_outcome(of: dict[str, Any]) -> Outcome:

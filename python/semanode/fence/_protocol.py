@@ -10,7 +10,6 @@ from typing import Any, Protocol
 from semanode._blocks import _caller
 from semanode._errors import InvalidRequest, NotHeld, OldSnapshot, SemaError, StaleToken
 from semanode._lock import Lock
-from semanode._model import UNKNOWN_PERMITS
 
 POSTGRES_SCHEMA = """CREATE TABLE IF NOT EXISTS sema_fence (
 \tresource text   PRIMARY KEY,
@@ -62,12 +61,6 @@ class Claim:
         if _caller.outlived(lock):  # the object is shared, and the token is that of its next holder
             text = "the lock was released after this thread or task had started under it"
             raise NotHeld(f"{text}: acquire the lock here, or start the thread with lock.to_thread", name=lock.name)
-        if hold.terms.permits == UNKNOWN_PERMITS:
-            raise InvalidRequest(
-                "cannot fence a resumed lock that may have several holders: the node is too old to report whether the "
-                "lock is exclusive. Upgrade the nodes, and then resume the lock again",
-                name=hold.name,
-            )
         for part in hold.parts:
             if part.shared or part.permits > part.weight:
                 mode = "it is shared" if part.shared else f"it takes only {part.weight} of {part.permits} permits"
