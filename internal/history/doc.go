@@ -52,7 +52,7 @@
 //	responds without a leader a wait with an attempt does not hang at a node without a leader
 //	expected status           no valid request gets a status such as 400 or 500
 //
-// If the history has calls that set or clear a limit, one more check applies; see [OperatorLimits]:
+// If the history has calls that set or clear a limit, one more check applies:
 //
 //	operator limits           each change takes effect once, and reads and refusals report the
 //	                          current limit

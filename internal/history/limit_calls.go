@@ -9,11 +9,9 @@ import (
 
 // The checks in this file compare the limits in the log with the calls of operators and readers.
 
-// OperatorLimits checks that each call that sets or clears a limit takes effect at most once, and exactly once before it
+// limitVerdict checks that each call that sets or clears a limit takes effect at most once, and exactly once before it
 // returns if it succeeds. A delayed duplicate can therefore not undo a later change. It also checks that reads and
 // refusals report a limit that was in force during the call. It requires a journal.
-func OperatorLimits(h History, j Journal, l Limits) Report { return judge(h, j, l, limitVerdict) }
-
 var limitVerdict = verdict{"operator limits", operatorLimits}
 
 // changesLimit reports whether the op sets or clears a limit.

@@ -125,11 +125,10 @@ func TestLinks(t *testing.T) {
 func TestIndexListsEveryPage(t *testing.T) {
 	t.Chdir(root)
 	const index = "docs/README.md"
-	const moved = "docs/guides/fencing-typescript.md" // only leads from the errors of abcf784b to the new page
 	text := read(t, index)
 	for _, page := range markdownFiles(t, "docs/") {
 		listed := strings.Contains(text, "]("+strings.TrimPrefix(page, "docs/")+")")
-		if !listed && page != index && page != moved {
+		if !listed && page != index {
 			t.Errorf("%s does not link to %s", index, page)
 		}
 	}

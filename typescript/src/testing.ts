@@ -7,8 +7,6 @@ import { Client, type ClientOptions } from "./index.js";
 export interface NodeOptions {
   /** The semanode binary. The default is `$SEMANODE`, or `semanode` in `$PATH`. */
   binary?: string;
-  /** @deprecated It has no effect, because the tokens of every new node start from the clock. */
-  clockTokens?: boolean;
   /** Further flags of `semanode serve`. */
   flags?: readonly string[];
   /** How long the node may take to become ready, in milliseconds. The default is 30,000. */

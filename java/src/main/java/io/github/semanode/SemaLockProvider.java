@@ -55,7 +55,13 @@ public final class SemaLockProvider implements ExtensibleLockProvider {
         namedLock("x", Duration.ZERO); // rejects an invalid prefix or TTL at startup, before the first job is due
     }
 
-    /** The same as {@link #SemaLockProvider(Sema, String)}. */
+    /**
+     * The same as {@link #SemaLockProvider(Sema, String)}.
+     *
+     * @deprecated Use that constructor. The next release will remove this method.
+     */
+    @Deprecated // serves only the programs of 24a90669
+    @SuppressWarnings("InlineMeSuggester") // the Javadoc names the replacement
     public static SemaLockProvider withJobTtl(Sema sema, String prefix) {
         return new SemaLockProvider(sema, prefix);
     }

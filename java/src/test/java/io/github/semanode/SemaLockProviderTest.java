@@ -82,14 +82,14 @@ class SemaLockProviderTest {
 
     @Test
     void crashWithTheJobsTtlBlocksTheJobOnlyUntilTheLockExpires() {
-        SimpleLock lock = SemaLockProvider.withJobTtl(sema, "jobs/")
+        SimpleLock lock = new SemaLockProvider(sema, "jobs/")
                 .lock(config(ofSeconds(2), ZERO))
                 .orElseThrow();
         CompletableFuture<Void> resume = new CompletableFuture<>();
         sema.session().loop().submit(resume::join);
         try (Sema other = cluster.client()) {
             cluster.awaitFree(lockName);
-            SemaLockProvider next = SemaLockProvider.withJobTtl(other, "jobs/");
+            SemaLockProvider next = new SemaLockProvider(other, "jobs/");
             next.lock(config(ofHours(1), ZERO)).orElseThrow().unlock();
         } finally {
             resume.complete(null);
