@@ -17,6 +17,7 @@ Every operation works in both threads and coroutines.
 #       v
 #   _blocks      The `Entry` records which thread or task runs the block. `PendingAcquire` finds the locks that this
 #       |        caller already holds, in order to detect deadlocks. After a loss, this layer notifies the block.
+#       |        In a Django transaction, `_kept` postpones the release until that transaction ends.
 #       v
 #   _leases      The `Lease` waits in the queue, renews the lock until the block ends, and releases it. The I/O thread
 #       |        does that, so renewals continue while the block runs. Only the first try of the acquire and of the

@@ -65,7 +65,7 @@ class LockHeld(SemaError):
 class SelfDeadlock(LockHeld, RuntimeError):
     """The caller would wait for a lock that cannot be released while it waits.
 
-    The holder is the same thread or task, or a `semanode lock` command that runs this program.
+    The holder is the same thread or task, its Django transaction, or a `semanode lock` command that runs this program.
     """
 
 

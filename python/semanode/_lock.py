@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import math
 import sys
 import weakref
 from collections.abc import Awaitable, Callable, Sequence
@@ -15,7 +16,7 @@ from typing import Any, Protocol, cast
 from semanode import _arguments, _decorator
 from semanode._arguments import Seconds
 from semanode._backend import Request
-from semanode._blocks import _caller, _executor, _offload, _pending, _statement
+from semanode._blocks import _caller, _executor, _kept, _offload, _pending, _statement
 from semanode._blocks._caller import Caller, Entry, Scope
 from semanode._blocks._cancel import CancelOnLoss, postpone_cancellation
 from semanode._blocks._deadlock import Enclosing
@@ -46,6 +47,11 @@ class Options:
     wind_down: float = 0
     on_lost: Callable[[LockLost], object] | None = None
     one_of: tuple[str, ...] | None = None
+    ignore_transaction: bool = False
+
+    def __setstate__(self, state: Sequence[Any]) -> None:
+        """Accept a pickle of 24a90669, which lacks the last field."""
+        Options.__init__(self, *state)
 
     def __post_init__(self) -> None:
         if self.one_of is not None:
@@ -88,6 +94,10 @@ class Lock:
     its release, or up to 1 s after a loss, and the release then continues in the background. A forced release can go
     unreported if the release has to be retried.
 
+    An exclusive lock that is released in a Django transaction (`atomic` or `ATOMIC_REQUESTS`) stays held until that
+    transaction ends, unless it has `ignore_transaction`. The transaction can take it again. This object behaves as
+    after any release, and a later loss is only logged.
+
     A signal handler can raise at almost any point, as Ctrl-C and Celery's `soft_time_limit` do. `with`, `async with`,
     the decorators and `isolate_work_async` release the lock even if the exception interrupts the entry or the exit. If
     other code ends the lock, such as an `ExitStack`, a wrapper class or `finally: lock.release()`, the exception can
@@ -127,7 +137,7 @@ class Lock:
         """The name of the lock, or the first name of a multi-lock. For a pool, the held member, or else the queue."""
         if self._options.one_of:
             with suppress(NotHeld):
-                return self._entry().lease.request.name
+                return self._entry().parts[0].name
         return self._options.request.name
 
     # The state of the caller's entry.
@@ -180,7 +190,7 @@ class Lock:
     @property
     def hold(self) -> Hold:
         """The grant, as of its last renewal."""
-        return self._entry().lease.hold
+        return self._entry().hold
 
     @property
     def token(self) -> int:
@@ -307,6 +317,8 @@ class Lock:
         Another thread or task may release a lock from `acquire`, provided that this object has only one holder. It gets
         `NotHeld` if its own last call on this object was a failed `acquire` or the release of its own lock, so that a
         stray `finally: lock.release()` does not release another caller's lock.
+
+        In a Django transaction, an exclusive lock stays held until that transaction ends.
         """
         self._exit(self._entry_to_release(), None)
 
@@ -322,13 +334,13 @@ class Lock:
         """
         entry = self._entry_to_release(detach=True)
         self._exit(entry, None)
-        return entry.lease.hold
+        return entry.hold
 
     async def detach_async(self) -> Hold:
         """The same as `detach`, for coroutines."""
         entry = self._entry_to_release(detach=True)
         await self._exit_async(entry, None)
-        return entry.lease.hold
+        return entry.hold
 
     def _explicit_wait(self, blocking: bool, timeout: Seconds | None) -> float | None:
         self._outsiders.add(Scope.current())
@@ -339,7 +351,7 @@ class Lock:
         if timeout is None:
             return self._options.wait
         if timeout == -1:
-            return None
+            return math.inf
         return _arguments.wait("timeout", timeout)
 
     # Blocks and decorators.
@@ -406,17 +418,21 @@ class Lock:
             raise
 
     def _new_entry(self, wait: float | None, frame: FrameType | None, *, blocking: bool) -> Entry:
-        """Return an entry that shares the lease of an outer one, or else has a new lease that is not acquired yet."""
+        """Return an entry that shares the lease of an outer one or a kept lease, or else has one that is not acquired."""
         caller = Caller.current()
         session = self._client._session()
         options = self._options
         if options.reentrant and (outer := self._find_outer(caller, session)):
-            return Entry(self, outer.lease, caller, frame, outer.siblings)
+            return Entry(self, outer.lease, caller, frame, outer.siblings, wanted=outer.wanted)
 
         given = options.request
         owner = given.owner or session.default_owner
         request = Request(given.name, owner, given.ttl, given.terms, wind_down=options.wind_down)
         members = options.one_of or ()
+        if found := _kept.take_again(caller, session, request, members):
+            kept, wanted = found
+            return Entry(self, kept.lease, caller, frame, kept.entries, wanted=wanted)
+
         lease = PendingAcquire(session, request, wait, members, self._send).new_lease(caller, blocking=blocking)
         entry = Entry(self, lease, caller, frame, set())
         if frame or request.terms.permits == 1:  # see Entry.enclosing_names
@@ -457,7 +473,8 @@ class Lock:
         lease.acquired.result()
         if lease.lost:
             raise lease.loss()
-        if self._options.on_lost and len(entry.siblings) == 1:
+        has_reentered = self._options.reentrant and len(entry.siblings) > 1
+        if self._options.on_lost and not has_reentered:
             call_on_loss(lease, self._options.on_lost)
         if entry.frame:
             lease.session.blocks[lease] = entry.caller.runner
@@ -480,7 +497,7 @@ class Lock:
         released = self._leave(entry, blocking=True)
         if released is not DONE and _io_thread.can_wait():
             released.wait()
-        if kind is None and not entry.unused and not entry.lease.was_intact:
+        if kind is None and not entry.unused and not entry.was_intact:
             _report_loss(entry)
 
     async def _exit_async(self, entry: Entry, kind: type[BaseException] | None) -> None:
@@ -494,7 +511,7 @@ class Lock:
             return
         if _caller.running_loop() and _io_thread.can_wait():  # not if the garbage collector closes the coroutine
             await released
-        if kind is None and not entry.lease.was_intact:
+        if kind is None and not entry.was_intact:
             _report_loss(entry)
 
     def _leave(self, entry: Entry, *, blocking: bool = False) -> Promise[bool]:
@@ -509,8 +526,11 @@ class Lock:
             raise
 
     def _close(self, entry: Entry, *, blocking: bool = False, resume: bool = False) -> Promise[bool]:
-        """End an entry. The last one of a lease releases it, or undoes its acquire if no work has run."""
+        """End an entry. The last one of a lease releases it, leaves it to a transaction, or undoes an unused acquire."""
         lease = entry.lease
+        was_used = lease.grant is not None and lease.acquired.done and not entry.unused
+        if was_used and not self._options.ignore_transaction:
+            _kept.keep(entry)
         if entry.jobs:
             _executor.keep_for_jobs(entry)
         was_last = entry.close()
@@ -518,7 +538,10 @@ class Lock:
             closed = DONE
             if not any(sibling.frame for sibling in list(entry.siblings)):
                 lease.session.blocks.pop(lease, None)
-        elif lease.grant and lease.acquired.done and not entry.unused:
+        elif lease.kept:
+            # After a token check, a forced release can do no harm.
+            closed = entry.intact = lease.end_work(confirm=was_used and not _kept.is_checked(lease))
+        elif was_used:
             closed = lease.release(blocking=blocking, resume=resume)
         else:
             closed = lease.abandon()

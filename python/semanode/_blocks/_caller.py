@@ -8,16 +8,18 @@ import weakref
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from contextvars import ContextVar
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
 from types import FrameType
 from typing import Any, NamedTuple
 
+from semanode._backend import Request
 from semanode._blocks._statement import Statement
 from semanode._leases._lease import Lease
-from semanode._model import Part, Terms
+from semanode._model import Hold, Part, Terms
 from semanode._runtime import _log, _native
 from semanode._runtime._loop import FREE_THREADED
+from semanode._runtime._promise import Promise
 
 THREADS_INHERIT_CONTEXT = bool(sys.flags.thread_inherit_context)
 """A new thread starts with a copy of its creator's context, which is the default on free-threaded builds."""
@@ -127,6 +129,34 @@ class Entry:
     """The unfinished jobs that `run_in_executor` has started under the entry, each with the future that it returned."""
     earlier_error: BaseException | None = field(default_factory=sys.exception)
     """The error that the caller was handling when the entry began, as in a retry. It is not about this entry."""
+    wanted: Request | None = None
+    """The request of an entry that has taken a kept lease again. That lease may have further names."""
+    intact: Promise[bool] | None = None
+    """If the entry has left its lease to a transaction: whether the lock was held for all of the entry's work."""
+
+    @property
+    def parts(self) -> tuple[Part, ...]:
+        """The names that the caller has requested."""
+        return (self.wanted or self.lease.request).parts
+
+    @property
+    def hold(self) -> Hold:
+        """The grant, with only the names that the caller has requested, in their order."""
+        hold = self.lease.hold
+        if self.wanted is None:
+            return hold
+        granted = {part.name: part for part in hold.parts}
+        first, *others = (granted[name] for name in self.wanted.names)
+        also = tuple(Part(part.name, part.permits, part.weight, part.shared) for part in others)
+        terms = replace(first.terms, at_least=hold.terms.at_least, at_most=hold.terms.at_most, also=also)
+        return replace(hold, name=first.name, slots=first.slots, fence=first.fence, terms=terms, also=tuple(others))
+
+    @property
+    def was_intact(self) -> bool:
+        """After the end of the entry: whether the lock was held the whole time, and its holder never had to stop."""
+        if self.intact and self.intact.done:
+            return self.intact.result()
+        return self.lease.was_intact
 
     def open(self) -> None:
         """Join the entries of the lease. The caller must call `close` even if this is interrupted."""

@@ -19,6 +19,7 @@ class LossEvent:
 
     def __init__(self, lease: Lease) -> None:
         self._lease = lease
+        self._work_ended = lease.ended
 
     def __bool__(self) -> bool:
         return self.is_set()
@@ -31,6 +32,9 @@ class LossEvent:
         return is_set
 
     def _is_set(self) -> bool:
+        was_left_to_transaction = self._work_ended is not self._lease.ended
+        if was_left_to_transaction:
+            return self._work_ended.result()
         work = _offload.work_under(self._lease)
         return work.must_stop if work else self._lease.lost
 
@@ -53,7 +57,7 @@ class LossEvent:
     def _ended(self) -> Promise[Any]:
         if work := _offload.work_under(self._lease):
             return work.stopped
-        return self._lease.ended
+        return self._work_ended
 
 
 def call_on_loss(lease: Lease, callback: Callable[[LockLost], object]) -> None:
@@ -61,10 +65,11 @@ def call_on_loss(lease: Lease, callback: Callable[[LockLost], object]) -> None:
 
     While no thread can start, callbacks share the spare thread.
     """
+    ended = lease.ended
 
     def call() -> None:
-        lease.ended.wait()
-        was_lost = lease.ended.result()
+        ended.wait()
+        was_lost = ended.result()
         if was_lost:
             try:
                 callback(lease.loss())
@@ -77,8 +82,8 @@ def call_on_loss(lease: Lease, callback: Callable[[LockLost], object]) -> None:
     spare = _spare_thread.reserve()
 
     def start() -> None:
-        was_lost = lease.ended.result()
+        was_lost = ended.result()
         if was_lost:
             spare.run(call)
 
-    lease.ended.subscribe(start)
+    ended.subscribe(start)

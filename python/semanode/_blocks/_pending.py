@@ -7,17 +7,29 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 
 from semanode._backend import DirectTry, Request
-from semanode._blocks import _caller, _deadlock
+from semanode._blocks import _caller, _deadlock, _django, _kept
 from semanode._blocks._caller import Caller
 from semanode._blocks._deadlock import Check, Enclosing
+from semanode._errors import LockHeld, OutcomeUnknown, SelfDeadlock, SemaError, Unavailable
 from semanode._leases import _nesting, _pool
 from semanode._leases._deadline import Deadline
 from semanode._leases._lease import Lease
 from semanode._leases._renewer import Grant
 from semanode._leases._session import Session
+from semanode._runtime import _timeouts
 
 Send = Callable[[Session, Request, Deadline, Sequence[Enclosing]], Awaitable[Grant]]
 """Acquires a request that is not for a pool."""
+
+_KEPT = (
+    "A Django transaction keeps the lock until it ends: take the same names through the same client, use "
+    "fenced_atomic in the earlier block, or set ignore_transaction=True there if it protects none of the "
+    "transaction's data"
+)
+_LIMITED = (
+    "In a Django transaction, a wait ends after {:g} s by default, because it may be in a deadlock with the "
+    "transaction's rows or locks: take the lock before the transaction, or set wait"
+)
 
 
 def send(session: Session, request: Request, deadline: Deadline, enclosing: Sequence[Enclosing]) -> Awaitable[Grant]:
@@ -34,7 +46,9 @@ class PendingAcquire:
         "_commands",
         "_deadline",
         "_enclosing",
+        "_has_default_limit",
         "_held",
+        "_kept_names",
         "_may_wait",
         "_members",
         "_pool",
@@ -50,7 +64,8 @@ class PendingAcquire:
         """If `members` is not empty, the request names the queue of a pool."""
         self._session = session
         self._request = request
-        self._deadline = Deadline.after(wait)
+        self._has_default_limit = wait is None and bool(_django.connections_in_transaction())
+        self._deadline = Deadline.after(_timeouts.WAIT_IN_TRANSACTION if self._has_default_limit else wait)
         self._may_wait = wait != 0
         self._members = members
         self._send = send
@@ -60,6 +75,8 @@ class PendingAcquire:
         """The caller's other locks, which a wait declares to the leader."""
         self._enclosing: Sequence[Enclosing] = ()
         """The commands and locks that have one of the request's own names."""
+        self._kept_names: Sequence[str] = ()
+        """The names of the request, or members of its pool, that the caller's transaction keeps."""
         self._pool: tuple[Lease, Check] | None = None
         self._tried: DirectTry | None = None
 
@@ -78,6 +95,10 @@ class PendingAcquire:
     def _find_enclosing(self, caller: Caller, blocking: bool) -> None:
         self._commands = _nesting.enclosing_commands() or ()
         self._held = _caller.runs_under(caller, blocking=blocking)
+        if kept := _kept.latest(caller):
+            self._held = [*kept, *self._held]
+            names = (*self._request.names, *self._members)
+            self._kept_names = [name for name in names if _kept.leases_of(caller, name)]
         stops_other_tasks = blocking and caller.task
         if self._commands or self._held or stops_other_tasks:
             self._enclosing = _deadlock.find_enclosing(caller, self._request, self._commands, blocking=blocking)
@@ -95,8 +116,19 @@ class PendingAcquire:
             if self._tried:
                 return await session.acquire(request, self._deadline, self._tried)
             return await self._send(session, request, self._deadline, self._enclosing)
+        except (LockHeld, Unavailable, OutcomeUnknown) as error:
+            self._explain(error)
+            raise
         finally:
             session.waits.remove(waiting)
+
+    def _explain(self, error: SemaError) -> None:
+        """Add the cause and the fix to the error of a wait that has failed because of the caller's transaction."""
+        if isinstance(error, SelfDeadlock):
+            if error.name in self._kept_names:
+                error.args = (f"{error.args[0]}. {_KEPT}",)
+        elif self._has_default_limit:
+            error.args = (f"{error.args[0]}. {_LIMITED.format(_timeouts.WAIT_IN_TRANSACTION)}",)
 
     async def _acquire_member(self, request: Request, lease: Lease, check: Check) -> Grant:
         queue = _pool.queue_request(request)

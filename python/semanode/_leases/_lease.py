@@ -65,6 +65,8 @@ class Lease:
     """The token belongs to another grant now, so a renewal or a release would affect another client's lock."""
     detaches = False
     """The grant outlives the lease: `release` renews it for the last time instead, and `abandon` does not undo it."""
+    kept = False
+    """A transaction keeps the lock, so `release` has no effect."""
     dismissal = ""
     """The message of the loss that `dismiss` causes."""
 
@@ -103,7 +105,10 @@ class Lease:
         self.acquired = _io_thread.Job(partial(self._acquire, acquire, renew))
         """The creator starts this job. It is done when the lock is held or the acquire has failed."""
         self.ended: Promise[bool] = Promise()
-        """Resolves with True when the holder must stop its work, or with False when it releases the lock."""
+        """Resolves with True when the holder must stop its work, or with False when it releases the lock.
+
+        `end_work` replaces it for the next holder.
+        """
         self.cancellers: list[Canceller] = []
         """One for each asynchronous block that is running under the lease."""
         self._loop = self.acquired.loop
@@ -145,6 +150,11 @@ class Lease:
         """The seconds until the lease lapses, unless it is renewed."""
         assert self.grant
         return self.grant.since + self._duration - _clock.now()
+
+    @property
+    def time_to_maximum(self) -> float:
+        """The seconds until the maximum hold time ends, which may be infinite."""
+        return self._maximum - _clock.now()
 
     @property
     def still_held(self) -> bool:
@@ -374,6 +384,48 @@ class Lease:
         else:
             self._maximum = min(self._maximum, _clock.now() + cutoff.renewable_for.total_seconds())
 
+    # Leaving the lock to a transaction.
+
+    def end_work(self, *, confirm: bool) -> Promise[bool]:
+        """Notify the holder as for a release, although the lease continues. Resolve with `was_intact` for its work.
+
+        With `confirm`, or after a lapse, a renewal finds out what the release would have: whether the cluster still
+        has the lock. A loss that begins after this call does not count.
+        """
+        had_lapsed = self.lapsed
+        had_cutoff = self._cutoff is not None
+        self.ended.resolve(had_lapsed or had_cutoff)
+        self.ended = Promise()
+
+        intact: Promise[bool] = Promise()
+        confirmed: Promise[bool] = Promise()
+
+        def decide() -> None:
+            was_held = confirmed.result() if confirmed.done else not had_lapsed
+            intact.resolve(was_held and not had_cutoff)
+
+        if had_cutoff or self.inherited or not (confirm or had_lapsed):
+            decide()
+        else:
+            _io_thread.clean_up(partial(self._confirm, confirmed), self._patience()).subscribe(decide)
+        return intact
+
+    async def _confirm(self, confirmed: Promise[bool]) -> None:
+        """Resolve the promise with whether the cluster has the lock, unless there is no response."""
+        if not self.gone:
+            try:
+                hold = await self.session.backend.renew(self.request.name, self.hold.token, _timeouts.LAST_RENEWAL_TIME)
+                if _creation.differs(self.hold.created_at, hold.created_at):
+                    self.lose_as_replaced()
+            except RenewalRejected:  # the lock is still held
+                pass
+            except NotHeld as error:
+                if not self._released:
+                    self.lose(error)
+            except SemaError:
+                return
+        confirmed.resolve(not self.gone)
+
     # Releasing.
 
     def keep_for(self, job: Future[Any]) -> None:
@@ -387,6 +439,8 @@ class Lease:
         """
         if self.acquired.inherited:
             self._released = True
+            return DONE
+        if self.kept:
             return DONE
         for job in self._jobs:
             if not job.done():
@@ -428,13 +482,14 @@ class Lease:
         if fast_path and not self._lapsed and self._loop.can_wait() and fast_path.ready():
             self._release_confirmed = fast_path.try_release(self.request.name, self.hold.token, tried)
 
-    def _release_in_background(self, retry: bool) -> Promise[bool]:
+    def _patience(self) -> float:
+        """Return how long the end of a block waits for the cluster."""
         if not self._lapsed:
-            patience = _timeouts.RELEASE_PATIENCE
-        elif self._cause:
-            patience = _timeouts.OUTAGE_PATIENCE
-        else:
-            patience = _timeouts.LAPSED_PATIENCE
+            return _timeouts.RELEASE_PATIENCE
+        return _timeouts.OUTAGE_PATIENCE if self._cause else _timeouts.LAPSED_PATIENCE
+
+    def _release_in_background(self, retry: bool) -> Promise[bool]:
+        patience = self._patience()
         released = _io_thread.clean_up(partial(self._release, retry), patience)
         released.subscribe(partial(self._end_block, released, patience))
         return released

@@ -68,6 +68,8 @@ RESPONSE_TIME = 0.5
 """How long after the end of a wait the response may arrive."""
 MIN_TIME_LIMIT = 2 * RESPONSE_TIME
 """The time that even the shortest wait has: one round trip to connect, and one for its response."""
+WAIT_IN_TRANSACTION = 50.0
+"""The default wait in a Django transaction, which ends a deadlock with its rows or locks. Java has the same value."""
 STALL_TIME = 1.0
 """A local queue is stalled if none of the waiters that have joined has left it for this long."""
 CHECK_INTERVAL = 1.0

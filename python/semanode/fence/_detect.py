@@ -5,6 +5,7 @@ from functools import partial
 from operator import attrgetter, call
 from typing import Any
 
+from semanode._blocks import _django
 from semanode._errors import InvalidRequest
 from semanode.fence._drivers import (
     DBAPI,
@@ -23,9 +24,10 @@ from semanode.fence._sqlalchemy import check_async_connection, check_async_sessi
 Check = Callable[[Claim], Coroutine[Any, Any, None]]
 
 
-def _django(connection: Any) -> Check:
+async def _check_django(connection: Any, claim: Claim) -> None:
     fix = f"make the call inside `with transaction.atomic(using={connection.alias!r}):`"
-    return partial(check_database, connection.vendor, DBAPI(connection, fix), lambda: connection.connection)
+    await check_database(connection.vendor, DBAPI(connection, fix), lambda: connection.connection, claim)
+    _django.record_check(connection.alias, claim.token, claim.names)
 
 
 _BLOCKING: Mapping[str, Callable[[Any], Check]] = {
@@ -34,8 +36,8 @@ _BLOCKING: Mapping[str, Callable[[Any], Check]] = {
     "pymysql.Connection": lambda tx: partial(check_mysql, DBAPI(tx, "call `conn.begin()` first")),
     "MySQLdb.Connection": lambda tx: partial(check_mysql, DBAPI(tx, "call `conn.begin()` first")),
     "sqlite3.Connection": lambda tx: partial(check_sqlite, Sqlite(tx), lambda: tx.in_transaction),
-    "django.ConnectionProxy": _django,
-    "django.BaseDatabaseWrapper": _django,
+    "django.ConnectionProxy": lambda tx: partial(_check_django, tx),
+    "django.BaseDatabaseWrapper": lambda tx: partial(_check_django, tx),
     "sqlalchemy.Connection": lambda tx: partial(check_connection, tx),
     "sqlalchemy.Session": lambda tx: partial(check_session, tx),
 }

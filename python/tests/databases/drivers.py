@@ -11,6 +11,7 @@ from contextlib import (
     asynccontextmanager,
     closing,
     contextmanager,
+    suppress,
 )
 from dataclasses import dataclass
 from functools import cache, partial
@@ -236,10 +237,12 @@ async def aiosqlite(database: Database, autocommit: bool = False) -> AsyncIterat
 @cache
 def set_up_django() -> None:
     import django
-    import pymysql
     from django.conf import settings
 
-    pymysql.install_as_MySQLdb()
+    with suppress(ImportError):  # tests on SQLite also run without the drivers
+        import pymysql
+
+        pymysql.install_as_MySQLdb()
     databases = {alias: {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"} for alias in ("default", "other")}
     settings.configure(DATABASES=databases, INSTALLED_APPS=["semanode.django"])
     django.setup()

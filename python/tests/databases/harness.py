@@ -92,8 +92,6 @@ class SqliteDatabase(Database):
     """The same tables in a temporary file."""
 
     def __init__(self) -> None:
-        if not os.environ.get("SEMA_TEST_POSTGRES"):
-            pytest.skip("the drivers are installed with the servers: run .ci/run fencing")
         self._directory = tempfile.TemporaryDirectory()
         self.server = SQLITE
         self.is_postgres = False

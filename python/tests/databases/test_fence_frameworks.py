@@ -18,7 +18,7 @@ pytestmark = pytest.mark.parametrize("server", SERVERS)
 
 
 @pytest.mark.parametrize(("fenced", "balance"), [(True, 11), (False, 10)])
-def test_atomic_request_may_release_lock_before_commit(
+def test_only_token_check_protects_request_that_ignores_its_transaction(
     database: Database, fake: FakeCluster, monkeypatch: pytest.MonkeyPatch, fenced: bool, balance: int
 ) -> None:
     accounts = django_model().objects
@@ -26,7 +26,7 @@ def test_atomic_request_may_release_lock_before_commit(
     from django.db import connection, connections
 
     def view(amount: int, after_read: Callable[[], None], after_release: Callable[[], None]) -> None:
-        with fake.client().lock("accounts/1") as lock:
+        with fake.client().lock("accounts/1", ignore_transaction=True) as lock:
             if fenced:
                 fence.advance(connection, lock)
             account = accounts.get(id=1)

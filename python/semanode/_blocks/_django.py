@@ -1,0 +1,114 @@
+"""Finds the caller's Django transactions, and reports their end. It never imports Django.
+
+Django has no callback for a rollback, and drops those for a commit with their savepoint. A `Transaction` therefore
+wraps the methods of its connection until it ends.
+"""
+
+import sys
+import weakref
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import Any, cast
+
+_ATTRIBUTE = "_semanode_transaction"
+_ENDING_METHODS = "commit", "rollback", "close"
+_UNDOING_METHOD = "savepoint_rollback"
+
+
+def connections_in_transaction() -> list[Any]:
+    """Return the caller's connections that are in an `atomic` block."""
+    connections = getattr(sys.modules.get("django.db"), "connections", None)
+    if connections is None:
+        return []
+    settings = getattr(sys.modules.get("django.conf"), "settings", None)
+    if settings is None or not settings.configured:
+        return []
+    return [connection for connection in connections.all(initialized_only=True) if _may_commit(connection)]
+
+
+def _may_commit(connection: Any) -> bool:
+    if not connection.atomic_blocks or connection.closed_in_transaction:
+        return False
+    belongs_to_test_case = getattr(connection.atomic_blocks[0], "_from_testcase", False)  # it always rolls back
+    return not belongs_to_test_case
+
+
+def record_check(alias: str, token: int, names: Iterable[str]) -> None:
+    """Record that a token check has passed in the caller's transaction on a database."""
+    for connection in connections_in_transaction():
+        if connection.alias == alias:
+            checks = Transaction.of(connection).checks
+            for name in names:
+                checks.setdefault((name, token), tuple(connection.savepoint_ids))
+
+
+class Transaction:
+    """The transaction of one connection. It ends with a commit, a rollback, or the end of the connection.
+
+    It refers to the connection only weakly, so that the garbage collector can free that of a thread which has ended.
+    """
+
+    def __init__(self, connection: Any) -> None:
+        self.checks: dict[tuple[str, int], tuple[str | None, ...]] = {}
+        """The name and token of each token check that is in effect, with the savepoints that would undo it."""
+        self.on_end: Callable[[bool], None] | None = None
+        """Called before the callbacks of `on_commit`. Its argument is whether it may block."""
+        self._finalizer = weakref.finalize(connection, self._end, may_block=False)
+        self._finalizer.atexit = False  # a daemon thread may still commit
+
+    @staticmethod
+    def of(connection: Any) -> Transaction:
+        """Return the transaction of a connection from `connections_in_transaction`."""
+        attributes = vars(connection)
+        if _ATTRIBUTE not in attributes:
+            transaction = Transaction(connection)
+            for name in _ENDING_METHODS:
+                attributes[name] = _Wrapper(connection, name, partial(transaction._call_and_end, connection))
+            attributes[_UNDOING_METHOD] = _Wrapper(connection, _UNDOING_METHOD, transaction._roll_back_to)
+            attributes[_ATTRIBUTE] = transaction
+        return cast(Transaction, attributes[_ATTRIBUTE])
+
+    def _call_and_end(self, connection: Any, method: Callable[[], None]) -> None:
+        try:
+            method()
+        finally:
+            # In an atomic block, Django rejects a commit or rollback, and ignores the close of an in-memory database.
+            has_ended = not connection.in_atomic_block or connection.closed_in_transaction
+            if has_ended:
+                self._end(may_block=True)
+                _unwrap(connection)  # last, so that the next call completes an end that a signal has interrupted
+
+    def _end(self, *, may_block: bool) -> None:
+        if self.on_end:
+            self.on_end(may_block)
+        self.on_end = None
+        self._finalizer.detach()
+
+    def _roll_back_to(self, method: Callable[[str], None], sid: str) -> None:
+        self.checks = {check: savepoints for check, savepoints in self.checks.items() if sid not in savepoints}
+        method(sid)
+
+
+class _Wrapper:
+    """Replaces a method of one connection with a function that gets the method as its first argument."""
+
+    def __init__(self, connection: Any, name: str, function: Callable[..., None]) -> None:
+        self.earlier = vars(connection).get(name)
+        """The wrapper of another library, or a test's mock."""
+        self._call = partial(function, getattr(connection, name))
+
+    def __call__(self, *args: object, **kwargs: object) -> None:
+        self._call(*args, **kwargs)
+
+
+def _unwrap(connection: Any) -> None:
+    attributes = vars(connection)
+    attributes.pop(_ATTRIBUTE, None)
+    for name in (*_ENDING_METHODS, _UNDOING_METHOD):
+        wrapper = attributes.get(name)
+        if not isinstance(wrapper, _Wrapper):  # another library has wrapped it since
+            continue
+        if wrapper.earlier is None:
+            del attributes[name]
+        else:
+            attributes[name] = wrapper.earlier
