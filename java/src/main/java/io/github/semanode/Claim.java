@@ -40,6 +40,10 @@ record Claim(String name, int permits, int weight, boolean shared) {
         return name.equals(other.name) && atLeastAsStrong;
     }
 
+    boolean conflictsWith(Claim other) {
+        return name.equals(other.name) && !fit(List.of(this, other));
+    }
+
     void validate() {
         if (shared && permits != 0) {
             throw new InvalidRequestException(

@@ -198,7 +198,7 @@ public final class Election implements AutoCloseable {
         Handoff handoff = new Handoff();
         try {
             waiting = new Stopwatch(sema.session());
-            return lock.acquire(Timeouts.NEVER, handoff);
+            return lock.acquire(WaitLimit.of(Timeouts.NEVER), handoff);
         } catch (ClientClosedException | InvalidRequestException | DeniedException e) {
             throw e;
         } catch (SemaException e) {

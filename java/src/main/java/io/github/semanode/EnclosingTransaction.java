@@ -1,75 +1,110 @@
 package io.github.semanode;
 
+import java.util.HashSet;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
 import org.jspecify.annotations.Nullable;
-import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
- * A Spring transaction in which blocks run. It rejects a block whose writes would be committed after the release, so
- * that the next holder could read old data. It needs {@code spring-tx} on the class path.
+ * A Spring transaction that can write. It keeps the exclusive locks that are released in it until it ends, because
+ * their next holders would otherwise read old data. It never fails the transaction, since a rollback cannot undo the
+ * work's calls to other services.
  *
- * <p>Keeping the lock until the commit instead would deadlock transactions that take a row lock after the block.
+ * <p>This class loads without Spring. It is safe for concurrent use, because JTA can end a transaction on any thread.
  */
-final class EnclosingTransaction implements TransactionSynchronization {
-    private long suspensions;
-    private @Nullable InvalidRequestException rejection;
+final class EnclosingTransaction {
+    private static final boolean HAS_SPRING = hasSpring();
 
-    private EnclosingTransaction() {}
+    // Guarded by this.
+    private final Map<ThreadHolds.Entry, KeptLock> kept = new LinkedHashMap<>();
+    /** The grants whose token this transaction has checked. The next holder's check waits for its end. */
+    private final Set<Renewer> fenced = new HashSet<>();
 
-    /** Runs the block, and rejects it at its end if only the lock protects its writes in the thread's transaction. */
-    static <T extends @Nullable Object, E extends Exception> T call(NamedLock.Block<T, E> block, Hold hold)
-            throws E, InterruptedException {
-        boolean isExclusive = hold.options().claims().stream().anyMatch(Claim::isExclusive);
-        if (!isExclusive || !canWrite()) {
-            return block.call(hold);
-        }
-        EnclosingTransaction transaction = current();
-        long suspensionsBefore = transaction.suspensions;
-        T result = block.call(hold);
-        boolean hadOwnTransaction = transaction.suspensions > suspensionsBefore;
-        if (!hadOwnTransaction && !hold.mayBeFenced() && !hold.isDone()) {
-            throw transaction.reject(hold);
-        }
-        return result;
+    private boolean ended;
+
+    /** Returns the current thread's transaction, unless it has none, or one that is read-only or has committed. */
+    static @Nullable EnclosingTransaction current() {
+        EnclosingTransaction transaction = HAS_SPRING ? SpringTransaction.current() : null;
+        return transaction == null || transaction.hasEnded() ? null : transaction;
     }
 
-    private static boolean canWrite() {
-        return TransactionSynchronizationManager.isActualTransactionActive()
-                && TransactionSynchronizationManager.isSynchronizationActive()
-                && !TransactionSynchronizationManager.isCurrentTransactionReadOnly();
+    /** Keeps the lock of an open hold. The hold's release then leaves the lock to this transaction. */
+    synchronized KeptLock keep(ThreadHolds holds, Hold hold) {
+        KeptLock lock = new KeptLock(this, holds, hold);
+        kept.put(lock.entry(), lock);
+        return lock;
     }
 
-    /** All blocks of a transaction share one synchronization, because none can be unregistered. */
-    private static EnclosingTransaction current() {
-        for (TransactionSynchronization registered : TransactionSynchronizationManager.getSynchronizations()) {
-            if (registered instanceof EnclosingTransaction transaction) {
-                return transaction;
+    /**
+     * Returns a new hold of a kept lock if that satisfies the request. Otherwise, it releases the kept locks that block
+     * the request and may give way to it, and returns null.
+     */
+    @Nullable
+    Hold takeAgain(ThreadHolds holds, LockOptions wanted) {
+        for (KeptLock lock : findBlockers(holds, wanted)) {
+            if (lock.isInUse()) {
+                continue;
+            }
+            boolean isReusable = lock.isReusableFor(wanted);
+            if (isReusable && lock.covers(wanted)) {
+                return lock.lend(wanted);
+            }
+            if (!isReusable || lock.isFenced()) {
+                forget(lock);
+                KeptLock.endAll(List.of(lock), /* logsLoss= */ true);
             }
         }
-        EnclosingTransaction transaction = new EnclosingTransaction();
-        TransactionSynchronizationManager.registerSynchronization(transaction);
-        return transaction;
+        return null;
     }
 
-    private InvalidRequestException reject(Hold hold) {
-        String message = "lock " + Text.quote(hold.name()) + " would be released before the enclosing transaction"
-                + " commits: use SemaTransactions.holdUntilCompletion, or lock outside the transaction. If the lock"
-                + " does not protect the transaction's data, call hold.markDone() in the block";
-        rejection = new InvalidRequestException(message, hold.name());
-        return rejection;
+    synchronized void recordTokenCheck(Renewer grant) {
+        fenced.add(grant);
     }
 
-    /** Spring calls this before the work continues outside the transaction, as with REQUIRES_NEW. */
-    @Override
-    public void suspend() {
-        suspensions++;
+    synchronized boolean hasCheckedToken(Renewer grant) {
+        return fenced.contains(grant);
     }
 
-    /** Rolls the transaction back even if the program has caught the rejection. */
-    @Override
-    public void beforeCommit(boolean readOnly) {
-        if (rejection != null) {
-            throw rejection;
+    /** Releases the kept locks, and waits for the cluster as {@link Hold#close} does. Further calls do nothing. */
+    void end(boolean mayHaveCommitted) {
+        List<KeptLock> locks;
+        synchronized (this) {
+            ended = true;
+            locks = List.copyOf(kept.values());
+            kept.clear();
+        }
+        KeptLock.endAll(locks, /* logsLoss= */ mayHaveCommitted);
+    }
+
+    private synchronized boolean hasEnded() {
+        return ended;
+    }
+
+    /** Omits the locks of suspended transactions, whose writes this one cannot see. */
+    private synchronized List<KeptLock> findBlockers(ThreadHolds holds, LockOptions wanted) {
+        return wanted.claims().stream()
+                .flatMap(claim -> holds.find(ThreadHolds.Scope.KEPT, claim.name()).stream())
+                .distinct()
+                .filter(entry -> entry.hold.options().conflictsWith(wanted))
+                .filter(kept::containsKey)
+                .map(kept::get)
+                .toList();
+    }
+
+    private synchronized void forget(KeptLock lock) {
+        kept.remove(lock.entry());
+    }
+
+    /** A search for the class file would find nothing on the module path or in a native image. */
+    private static boolean hasSpring() {
+        try {
+            TransactionSynchronizationManager.isSynchronizationActive();
+            return true;
+        } catch (NoClassDefFoundError absent) {
+            return false;
         }
     }
 }

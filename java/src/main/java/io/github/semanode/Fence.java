@@ -72,6 +72,7 @@ public final class Fence {
         List<String> names = exclusiveNames(Objects.requireNonNull(hold, "hold"));
         requireOpen(hold);
         advance(connection, names, hold.token());
+        hold.tokenChecked();
     }
 
     /** Fences a transaction with names that are already sorted. */

@@ -131,6 +131,7 @@ final class JobLock {
                 RUNNING.remove(JobLock.this);
             }
             if (releaseTime > loop.now() && hold.isHeld()) {
+                hold.keepForTransaction(); // the transaction may outlast the minimum
                 releaseAt(releaseTime);
             } else {
                 releaseNow();

@@ -13,7 +13,13 @@ public final class LockHeldException extends SemaException {
 
     /** Creates an exception for the given lock. {@code holder} is empty if it is unknown. */
     public LockHeldException(String lockName, String holder, int waiting) {
-        super("lock " + Text.quote(lockName) + " is held" + (holder.isEmpty() ? "" : " by " + holder), lockName);
+        this(lockName, holder, waiting, "");
+    }
+
+    LockHeldException(String lockName, String holder, int waiting, String suffix) {
+        super(
+                "lock " + Text.quote(lockName) + " is held" + (holder.isEmpty() ? "" : " by " + holder) + suffix,
+                lockName);
         this.holder = holder;
         this.waiting = waiting;
     }

@@ -54,6 +54,10 @@ final class Renewer {
         return options.name();
     }
 
+    LockOptions options() {
+        return options;
+    }
+
     Info grant() {
         return grant;
     }

@@ -20,6 +20,9 @@ import net.javacrumbs.shedlock.support.LockException;
  *
  * <p>{@code lockAtLeastFor} becomes the {@linkplain NamedLock#atLeast minimum hold time}, which survives a crash. The
  * cluster cannot extend that time, so the minimum of an extension applies only while the client is open.
+ *
+ * <p>If a job ends inside a Spring transaction that can write, its lock {@linkplain NamedLock#ignoreTransaction stays
+ * held} until that transaction ends, even beyond {@code lockAtMostFor}.
  */
 public final class SemaLockProvider implements ExtensibleLockProvider {
     private final Sema sema;

@@ -6,7 +6,12 @@ import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
-/** Ties locks to Spring's transactions. It needs {@code spring-tx} on the class path. */
+/**
+ * Holds a lock for the rest of a Spring transaction. It needs {@code spring-tx} on the class path.
+ *
+ * <p>A transaction also {@linkplain NamedLock#ignoreTransaction keeps} an exclusive lock that is released in it, but
+ * does not roll back if that lock is then lost.
+ */
 public final class SemaTransactions {
     private SemaTransactions() {}
 

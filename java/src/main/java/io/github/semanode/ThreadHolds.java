@@ -16,12 +16,19 @@ final class ThreadHolds {
     enum Scope {
         BLOCK("in an enclosing block: blocks are not reentrant, so pass the Hold on"),
         VIEW("through asLock(): only a view with the same first name can reenter it, so use one or pass the Hold on"),
-        TRANSACTION("until its transaction completes: use holdUntilCompletion again, or pass the Hold on");
+        TRANSACTION("until its transaction completes: use holdUntilCompletion again, or pass the Hold on"),
+        KEPT("until the transaction that released it ends: only that transaction can take it again, with no further"
+                + " names and one hold at a time. Take all names as one multi-lock, or set ignoreTransaction if the"
+                + " lock protects none of the transaction's data");
 
         private final String explanation;
 
         Scope(String explanation) {
             this.explanation = explanation;
+        }
+
+        private boolean isBlockOrKept() {
+            return this == BLOCK || this == KEPT;
         }
     }
 
@@ -74,11 +81,11 @@ final class ThreadHolds {
         return find(name).stream().filter(entry -> entry.scope == scope).toList();
     }
 
-    /** Reports whether the current thread runs in a block. It visits all entries. */
-    boolean isInsideBlock() {
+    /** Reports whether the current thread runs in a block, or has a kept lock. It visits all entries. */
+    boolean isInsideBlockOrTransaction() {
         return entries.values().stream()
                 .flatMap(List::stream)
-                .anyMatch(entry -> entry.scope == Scope.BLOCK && entry.thread.equals(Thread.currentThread()));
+                .anyMatch(entry -> entry.scope.isBlockOrKept() && entry.thread.equals(Thread.currentThread()));
     }
 
     boolean isEmpty() {
@@ -109,13 +116,13 @@ final class ThreadHolds {
         }
     }
 
-    /** A block forbids every wait behind its hold. The other scopes forbid only a wait that would never end. */
+    /** A block and a kept lock forbid every wait. The other scopes forbid only a wait that would never end. */
     private static boolean forbidsWait(Entry entry, long wait) {
         if (wait == 0 || !entry.hold.isHeld()) {
             return false;
         }
         boolean endless = wait == Timeouts.NEVER && entry.hold.options().atMost() == 0;
-        return endless || entry.scope == Scope.BLOCK;
+        return endless || entry.scope.isBlockOrKept();
     }
 
     private List<Entry> find(String name) {

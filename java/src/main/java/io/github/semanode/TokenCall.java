@@ -11,8 +11,8 @@ import io.github.semanode.internal.proto.TouchRequest;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One renewal or release of a lock that this client does not renew. The caller's thread starts it and waits for it. An
- * interrupt does not end that wait, which lasts at most {@link Timeouts#RESPONSE}.
+ * One renewal or release by token, apart from any {@link Renewer}. The caller's thread starts it and waits for it. An
+ * interrupt does not end that wait, which has a time limit.
  */
 final class TokenCall extends Request implements Session.FinalCall, Watchdog.Dependent {
     private enum Operation {
@@ -30,6 +30,7 @@ final class TokenCall extends Request implements Session.FinalCall, Watchdog.Dep
     private final Operation operation;
     private final String name;
     private final long token;
+    private final long timeLimit;
     private final Alarm limit;
     private final Handoff handoff = new Handoff();
 
@@ -37,23 +38,24 @@ final class TokenCall extends Request implements Session.FinalCall, Watchdog.Dep
     private Info grant = Info.getDefaultInstance();
     private boolean released;
 
-    private TokenCall(Session session, Operation operation, String name, long token) {
+    private TokenCall(Session session, Operation operation, String name, long token, long timeLimit) {
         super(session.cluster(), Kind.RELEASE); // unlike RENEW, this kind fails once all nodes reject the credentials
         this.session = session;
         this.operation = operation;
         this.name = name;
         this.token = token;
+        this.timeLimit = timeLimit;
         this.limit = new Alarm(session.loop());
     }
 
     /** Starts a renewal, whose result {@link #awaitGrant} returns. */
-    static TokenCall touch(Session session, String name, long token) {
-        return new TokenCall(session, Operation.TOUCH, name, token).submit();
+    static TokenCall touch(Session session, String name, long token, long timeLimit) {
+        return new TokenCall(session, Operation.TOUCH, name, token, timeLimit).submit();
     }
 
     /** Starts a release, whose result {@link #awaitReleased} returns. */
     static TokenCall release(Session session, String name, long token) {
-        return new TokenCall(session, Operation.RELEASE, name, token).submit();
+        return new TokenCall(session, Operation.RELEASE, name, token, Timeouts.RESPONSE).submit();
     }
 
     /** Returns the renewed grant, or throws a LockLostException if the work under it must stop. */
@@ -145,7 +147,7 @@ final class TokenCall extends Request implements Session.FinalCall, Watchdog.Dep
             giveUp();
             return;
         }
-        limit.set(session.loop().now() + Timeouts.RESPONSE, this::timeOut);
+        limit.set(session.loop().now() + timeLimit, this::timeOut);
         start();
     }
 

@@ -38,7 +38,8 @@ import org.jspecify.annotations.NullMarked;
 
 // The classes that are not public form four layers. Each uses only those below it.
 //
-//   Callers      RunningBlock, EnclosingTransaction, ThreadHolds, AsyncCall and Handoff run on the program's threads.
+//   Callers      RunningBlock, EnclosingTransaction, KeptLock, ThreadHolds, AsyncCall and Handoff run on the program's
+//                threads.
 //   Locks        Acquisition, Renewer and Release are the steps in the life of a lock, and Lookup reads one.
 //                Session owns them, and Sessions replaces a session that has failed.
 //   Retries      Request is the retry policy of all calls. Cluster selects a connection for each try.

@@ -9,12 +9,12 @@ import java.sql.DriverManager;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
-import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
 import javax.sql.DataSource;
@@ -43,7 +43,7 @@ final class Database implements AutoCloseable {
     private final Server server;
     private final URI address;
     private final String name = "sema_" + UUID.randomUUID().toString().replace("-", "");
-    private final List<Connection> connections = new ArrayList<>();
+    private final List<Connection> connections = new CopyOnWriteArrayList<>();
     private final Connection autoCommit;
 
     /** Skips the test if the server's variable is not set. */

@@ -2,129 +2,143 @@ package io.github.semanode;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
-import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
+import static org.springframework.transaction.TransactionDefinition.PROPAGATION_NESTED;
 
 import java.sql.SQLException;
+import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
-import javax.sql.DataSource;
-import org.junit.jupiter.api.AutoClose;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.springframework.jdbc.core.JdbcTemplate;
-import org.springframework.jdbc.datasource.DataSourceTransactionManager;
-import org.springframework.jdbc.datasource.DataSourceUtils;
-import org.springframework.transaction.support.TransactionTemplate;
+import org.junit.jupiter.params.AfterParameterizedClassInvocation;
+import org.junit.jupiter.params.BeforeParameterizedClassInvocation;
+import org.junit.jupiter.params.Parameter;
+import org.junit.jupiter.params.ParameterizedClass;
+import org.junit.jupiter.params.provider.CsvSource;
 
-/** Blocks inside the transactions of Spring's JDBC transaction manager, on PostgreSQL. */
+/** Runs the tests of kept locks with Spring's real transaction managers, and adds those that need row locks. */
 @Tag("databases")
-final class EnclosingTransactionTest extends RealNodeFixture {
-    private interface Work {
-        void run() throws Exception;
+@ParameterizedClass
+@CsvSource({"POSTGRES, JDBC", "POSTGRES, JPA", "MYSQL, JDBC", "MYSQL, JPA"})
+final class EnclosingTransactionTest extends KeptLockTest {
+    private static DatabaseLedger ledger;
+
+    @Parameter(0)
+    Database.Server server;
+
+    @Parameter(1)
+    DatabaseLedger.Api api;
+
+    @BeforeParameterizedClassInvocation
+    static void createDatabase(Database.Server server, DatabaseLedger.Api api) throws SQLException {
+        ledger = DatabaseLedger.open(server, api);
     }
 
-    @AutoClose
-    private Database database;
-
-    private DataSource source;
-    private JdbcTemplate jdbc;
-    private DataSourceTransactionManager manager;
+    @AfterParameterizedClassInvocation
+    static void dropDatabase() throws SQLException {
+        if (ledger != null) {
+            ledger.close();
+            ledger = null;
+        }
+    }
 
     @BeforeEach
-    void open() throws SQLException {
-        database = new Database(Database.Server.POSTGRES);
-        source = database.dataSource();
-        jdbc = new JdbcTemplate(source);
-        manager = new DataSourceTransactionManager(source);
+    void resetBalance() throws SQLException {
+        ledger.database.execute("UPDATE account SET balance = 0");
+    }
+
+    @Override
+    Ledger ledger() {
+        return ledger;
     }
 
     @Test
-    void unfencedBlockRollsItsTransactionBack() throws Exception {
-        assertThatThrownBy(() -> inTransaction(() -> lock.run(hold -> deposit())))
-                .isInstanceOf(InvalidRequestException.class)
-                .hasMessageContaining("holdUntilCompletion");
-        assertThat(database.balance()).isZero();
-        cluster.awaitFree(name);
+    void deadlockWithARowEndsBeforeTheWaitersBlock() throws Exception {
+        AtomicBoolean blockHasRun = new AtomicBoolean();
+        CompletableFuture<Void> lockIsKept = new CompletableFuture<>();
+        CompletableFuture<Void> rowIsLocked = new CompletableFuture<>();
+        Background<?> lockFirst = Background.run(() -> inTransaction(() -> {
+            lock.run(Hold::check);
+            lockIsKept.complete(null);
+            Background.resultOf(rowIsLocked);
+            deposit();
+        }));
+        Background<?> rowFirst = Background.run(() -> inTransaction(() -> {
+            Background.resultOf(lockIsKept);
+            deposit();
+            ledger.flush();
+            rowIsLocked.complete(null);
+            lock.run(hold -> blockHasRun.set(true));
+        }));
+
+        cluster.awaitWaiters(name, 1);
+        skip(Duration.ofSeconds(50));
+
+        assertThat(rowFirst.failure()).isInstanceOf(SemaException.class).hasMessageContaining("ends after 50 s");
+        lockFirst.result();
+        assertThat(blockHasRun).isFalse();
+        assertThat(ledger.balance()).isEqualTo(1);
     }
 
     @Test
-    void caughtRejectionStillRollsBack() throws Exception {
-        Work catching =
-                () -> assertThatThrownBy(() -> lock.run(hold -> deposit())).isInstanceOf(InvalidRequestException.class);
-        assertThatThrownBy(() -> inTransaction(catching)).isInstanceOf(InvalidRequestException.class);
-        assertThat(database.balance()).isZero();
-    }
-
-    @Test
-    void fencedBlockWaitsForTheCommitOfThePreviousHolder() throws Exception {
-        CompletableFuture<Background<?>> next = new CompletableFuture<>();
-        inTransaction(() -> {
-            lock.run(this::fencedDeposit);
-            next.complete(Background.run(() -> inTransaction(() -> lock.run(this::fencedDeposit))));
-            Await.until("the next holder waits for the commit", this::isWaitingForARow);
-        });
-        next.get().result();
-        assertThat(database.balance()).isEqualTo(2);
-    }
-
-    @Test
-    void blockAndRowLockInOppositeOrdersDoNotDeadlock() throws Exception {
+    void lockThatIgnoresTheTransactionDoesNotDeadlockWithARow() throws Exception {
+        NamedLock ignoring = lock.ignoreTransaction();
         CompletableFuture<Void> blockHasEnded = new CompletableFuture<>();
         CompletableFuture<Void> rowIsLocked = new CompletableFuture<>();
         Background<?> rowFirst = Background.run(() -> inTransaction(() -> {
             deposit();
+            ledger.flush();
             rowIsLocked.complete(null);
-            blockHasEnded.get();
-            lock.waitLimit(Await.LIMIT).run(Hold::token);
+            Background.resultOf(blockHasEnded);
+            ignoring.run(Hold::check);
         }));
         inTransaction(() -> {
-            rowIsLocked.get();
-            lock.run(Hold::token);
+            Background.resultOf(rowIsLocked);
+            ignoring.run(Hold::check);
             blockHasEnded.complete(null);
-            jdbc.update("UPDATE account SET balance = balance + 1");
+            deposit();
         });
         rowFirst.result();
-        assertThat(database.balance()).isEqualTo(2);
     }
 
     @Test
-    void blockWithItsOwnTransactionCommitsUnderTheLock() throws Exception {
-        TransactionTemplate own = new TransactionTemplate(manager);
-        own.setPropagationBehavior(PROPAGATION_REQUIRES_NEW);
-        inTransaction(() -> lock.run(hold -> own.executeWithoutResult(status -> deposit())));
-        assertThat(database.balance()).isEqualTo(1);
+    void waitWithItsOwnLimitOutlastsTheDefault() throws Exception {
+        Background<?> waiter;
+        try (Hold _ = lock.acquire()) {
+            waiter =
+                    Background.run(() -> inTransaction(() -> lock.waitLimit(TTL).run(hold -> deposit())));
+            cluster.awaitWaiters(name, 1);
+            skip(Duration.ofSeconds(60));
+        }
+        waiter.result();
+        assertThat(ledger.balance()).isEqualTo(1);
     }
 
     @Test
-    void transactionInsideABlockIsAccepted() throws Exception {
-        lock.run(hold -> inTransaction(this::deposit));
-        assertThat(database.balance()).isEqualTo(1);
-    }
-
-    private void deposit() {
-        long balance = jdbc.queryForObject("SELECT balance FROM account", Long.class);
-        jdbc.update("UPDATE account SET balance = ?", balance + 1);
-    }
-
-    private void fencedDeposit(Hold hold) throws SQLException {
-        Fence.advance(DataSourceUtils.getConnection(source), hold);
-        deposit();
-    }
-
-    private boolean isWaitingForARow() {
-        String query = "SELECT count(*) FROM pg_locks WHERE pg_backend_pid() = ANY (pg_blocking_pids(pid))";
-        return jdbc.queryForObject(query, Long.class) > 0;
-    }
-
-    private void inTransaction(Work work) {
-        new TransactionTemplate(manager).executeWithoutResult(status -> {
-            try {
-                work.run();
-            } catch (RuntimeException e) {
-                throw e;
-            } catch (Exception e) {
-                throw new AssertionError(e);
-            }
+    void savepointDoesNotEndTheTransaction() throws Exception {
+        assumeTrue(api == DatabaseLedger.Api.JDBC, "JpaTransactionManager has no savepoints by default");
+        IllegalStateException failure = new IllegalStateException("the work failed");
+        Background.Action failing = () -> {
+            lock.run(hold -> deposit());
+            throw failure;
+        };
+        assertNextHolderReadsAllDeposits(1, () -> {
+            ledger.inTransaction(PROPAGATION_NESTED, () -> lock.run(hold -> deposit()));
+            assertThatThrownBy(() -> ledger.inTransaction(PROPAGATION_NESTED, failing))
+                    .isSameAs(failure);
         });
+    }
+
+    @Test
+    void transactionInsideABlockCommitsUnderTheLock() throws Exception {
+        lock.run(hold -> {
+            inTransaction(() -> ledger.checkToken(hold));
+            inTransaction(this::deposit);
+            hold.check();
+        });
+        assertThat(ledger.balance()).isEqualTo(1);
+        cluster.awaitFree(name);
     }
 }

@@ -26,7 +26,14 @@ abstract class RealNodeFixture {
         loop.submit(loop::runTimers);
     }
 
+    /** Moves the client's clock, and runs the timers that are then due. */
+    final void skip(Duration duration) {
+        clock.skip(sema, duration);
+    }
+
     final void assertBusy(NamedLock wanted) throws InterruptedException {
-        assertThat(wanted.tryAcquire()).isEmpty();
+        try (Hold unexpected = wanted.tryAcquire().orElse(null)) {
+            assertThat(unexpected).isNull();
+        }
     }
 }

@@ -261,60 +261,13 @@ class SemaTransactionsTest {
     }
 
     @Test
-    void unfencedBlockIsRejected() {
-        List<NamedLock.Task<RuntimeException>> unfenced = List.of(
-                Hold::check, Hold::slots, hold -> assertThat(hold.toString()).contains(name));
-        for (NamedLock.Task<RuntimeException> task : unfenced) {
-            assertThatThrownBy(() -> inTransaction(() -> runBlock(lock, task)))
-                    .isInstanceOf(InvalidRequestException.class)
-                    .hasMessageContainingAll(name, "holdUntilCompletion", "markDone");
-        }
-        assertThat(events).containsExactly("rollback", "rollback", "rollback");
-    }
-
-    @Test
-    void blockThatMayBeFencedOrIsDoneIsAccepted() {
-        List<NamedLock.Task<RuntimeException>> safe =
-                List.of(Hold::token, Hold::fence, Hold::parts, Hold::markDone, Hold::detach);
-        inTransaction(() -> safe.forEach(task -> runBlock(lock, task)));
-        assertThat(events).containsExactly("commit");
-    }
-
-    @Test
-    void blockThatIsNotExclusiveIsAccepted() {
-        inTransaction(() -> {
-            runBlock(lock.permits(2), Hold::check);
-            runBlock(lock.shared(), Hold::check);
-        });
-        assertThat(events).containsExactly("commit");
-    }
-
-    @Test
-    void blockIsAcceptedWhereNoWriteAwaitsACommit() {
-        TransactionTemplate readOnly = new TransactionTemplate(manager);
-        readOnly.setReadOnly(true);
-        readOnly.executeWithoutResult(status -> runBlock(lock, Hold::check));
-        inTransaction(PROPAGATION_SUPPORTS, () -> runBlock(lock, Hold::check));
-        assertThat(events).containsExactly("commit");
-    }
-
-    @Test
-    void ownTransactionExemptsOnlyItsBlock() {
-        Runnable work = () -> {
-            runBlock(lock, hold -> inTransaction(PROPAGATION_REQUIRES_NEW, () -> {}));
-            events.add("accepted");
-            runBlock(lock, hold -> inTransaction(PROPAGATION_NESTED, () -> {}));
+    void failedCommitReleasesAKeptLock() {
+        duringCommit = () -> {
+            throw new SQLException("the connection was closed");
         };
-        assertThatThrownBy(() -> inTransaction(work)).isInstanceOf(InvalidRequestException.class);
-        assertThat(events).containsExactly("commit", "accepted", "rollback");
-    }
-
-    private static void runBlock(NamedLock lock, NamedLock.Task<RuntimeException> task) {
-        try {
-            lock.run(task);
-        } catch (InterruptedException e) {
-            throw new AssertionError(e);
-        }
+        assertThatThrownBy(() -> inTransaction(() -> Ledger.runUnchecked(() -> lock.run(Hold::check))))
+                .isInstanceOf(TransactionSystemException.class);
+        cluster.awaitFree(name);
     }
 
     private void loseLock() {

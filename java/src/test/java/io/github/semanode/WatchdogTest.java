@@ -87,7 +87,7 @@ class WatchdogTest extends VirtualTimeFixture {
                 failure.complete(error);
             }
         };
-        new Acquisition(sema.session(), hold(lock).options(), Timeouts.NEVER, receiver).start();
+        new Acquisition(sema.session(), hold(lock).options(), WaitLimit.DEFAULT, receiver).start();
         next(WAIT).grant();
         assertThat(Background.resultOf(failure)).hasMessageContaining(FAILED);
     }
