@@ -50,7 +50,10 @@ func TestStartFailsIfStateExceedsMemory(t *testing.T) {
 					t.Error("Close failed")
 				}
 			}
-			if limitErr, ok := errors.AsType[*fsm.MemoryLimitError](err); !ok || !strings.Contains(err.Error(), "not enough memory: the state needs ") || !strings.Contains(err.Error(), "max-memory") || strings.Contains(err.Error(), "damaged") {
+			_, isLimitError := errors.AsType[*fsm.MemoryLimitError](err)
+			hasFix := isLimitError && strings.Contains(err.Error(), "not enough memory: the state needs ") &&
+				strings.Contains(err.Error(), "max-memory")
+			if !hasFix || strings.Contains(err.Error(), "damaged") {
 				t.Fatalf("got %v, want a MemoryLimitError with the fix", err)
 			}
 			t.Log(err)
