@@ -19,6 +19,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/quorum"
+	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/accessmode"
 	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/rpcclient"
@@ -338,7 +339,8 @@ func fakeCluster(t *testing.T, description string) func(context.Context) (quorum
 			return quorum.Sample{}, errors.New("connection refused")
 		}
 		for ordinal, word := range strings.Fields(description) {
-			n := sema.NodeStatus{ID: fmt.Sprint("my-sema-", ordinal), Voter: word != "joining", State: "follower", Term: 2, CommitIndex: 9, AppliedIndex: 9}
+			n := sema.NodeStatus{ID: fmt.Sprint("my-sema-", ordinal), Voter: word != "joining", State: "follower", Term: 2,
+				MaxLevel: fsm.Level, CommitIndex: 9, AppliedIndex: 9}
 			n.Member = n.ID
 			n.Level = 6
 			switch {
