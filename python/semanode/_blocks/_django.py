@@ -4,6 +4,7 @@ Django has no callback for a rollback, and drops those for a commit with their s
 wraps the methods of its connection until it ends.
 """
 
+import os
 import sys
 import weakref
 from collections.abc import Callable, Iterable
@@ -30,7 +31,19 @@ def _may_commit(connection: Any) -> bool:
     if not connection.atomic_blocks or connection.closed_in_transaction:
         return False
     belongs_to_test_case = getattr(connection.atomic_blocks[0], "_from_testcase", False)  # it always rolls back
-    return not belongs_to_test_case
+    transaction = vars(connection).get(_ATTRIBUTE)
+    belongs_to_parent = transaction is not None and transaction.inherited
+    return not belongs_to_test_case and not belongs_to_parent
+
+
+def _mark_inherited() -> None:
+    """Ignore the transactions of the parent in a forked child, which would keep its locks for as long as it lives."""
+    for connection in connections_in_transaction():
+        Transaction.of(connection).inherited = True
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_mark_inherited)
 
 
 def record_check(alias: str, token: int, names: Iterable[str]) -> None:
@@ -53,6 +66,8 @@ class Transaction:
         """The name and token of each token check that is in effect, with the savepoints that would undo it."""
         self.on_end: Callable[[bool], None] | None = None
         """Called before the callbacks of `on_commit`. Its argument is whether it may block."""
+        self.inherited = False
+        """The transaction began before a fork, in the parent of this process."""
         self._finalizer = weakref.finalize(connection, self._end, may_block=False)
         self._finalizer.atexit = False  # a daemon thread may still commit
 

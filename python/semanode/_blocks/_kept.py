@@ -47,9 +47,8 @@ class Kept:
         is_throttle = lease.request.terms.at_least or wanted.terms.at_least  # each run needs a grant of its own
         if is_throttle or lease.lost or lease.detaches:
             return False
-        if not wanted.terms.at_most:
-            return not lease.request.terms.at_most
-        return lease.time_to_maximum >= wanted.terms.at_most.total_seconds() / 2
+        at_most = wanted.terms.at_most or lease.request.terms.at_most
+        return lease.time_to_maximum >= at_most.total_seconds() / 2
 
     def covers(self, wanted: Part) -> bool:
         """Report whether the lease has a name in a sufficient mode, and no open entry needs it exclusively."""
@@ -128,19 +127,23 @@ def take_again(
         for kept in kept_under(request.name):
             if kept.is_fresh_for(request) and all(map(kept.covers, request.parts)):
                 return kept, request
+    if any(not kept_under(member) for member in members):  # the pool has another member
+        return None
     for request in requests:
-        for part in request.parts:
-            _give_way(kept_under(part.name), request, part)
+        giving_way = [kept for part in request.parts for kept in _may_give_way(kept_under(part.name), request, part)]
+        if giving_way:
+            _release(list(dict.fromkeys(giving_way)), may_block=True)
+            break  # a pool needs only one member
     return None
 
 
-def _give_way(holders: Sequence[Kept], request: Request, wanted: Part) -> None:
-    """Release the kept leases of a name that a request cannot use or wait for. Any others cause a `SelfDeadlock`."""
+def _may_give_way(holders: Sequence[Kept], request: Request, wanted: Part) -> list[Kept]:
+    """Return the kept leases of a name that a request cannot use or wait for. Any others cause a `SelfDeadlock`."""
     held = [part for kept in holders if (part := kept.part(wanted.name))]
     if fit_together([wanted, *held]):
-        return
+        return []
     unused = [kept for kept in holders if not kept.entries]
-    _release([kept for kept in unused if kept.is_checked() or not kept.is_fresh_for(request)], may_block=True)
+    return [kept for kept in unused if kept.is_checked() or not kept.is_fresh_for(request)]
 
 
 # Finding deadlocks.

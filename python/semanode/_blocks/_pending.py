@@ -22,9 +22,9 @@ Send = Callable[[Session, Request, Deadline, Sequence[Enclosing]], Awaitable[Gra
 """Acquires a request that is not for a pool."""
 
 _KEPT = (
-    "A Django transaction keeps the lock until it ends: take the same names through the same client, use "
-    "fenced_atomic in the earlier block, or set ignore_transaction=True there if it protects none of the "
-    "transaction's data"
+    "A Django transaction keeps the lock until it ends: take the same names through the same client and outside a "
+    "coroutine, use fenced_atomic in the earlier block, or set ignore_transaction=True there if it protects none of "
+    "the transaction's data"
 )
 _LIMITED = (
     "In a Django transaction, a wait ends after {:g} s by default, because it may be in a deadlock with the "

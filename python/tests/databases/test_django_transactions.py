@@ -6,6 +6,8 @@ The cases for SQLite also run without the servers, so that mutations can name th
 import asyncio
 import gc
 import math
+import multiprocessing
+import os
 import threading
 import unittest
 from collections.abc import Callable, Iterator
@@ -380,6 +382,21 @@ def test_thread_that_ends_in_its_transaction_releases(client: Client) -> None:
     wait_until(is_collected, "the lock is released")
 
 
+@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+def test_forked_child_keeps_nothing_for_the_transaction_of_its_parent() -> None:
+    def child() -> None:
+        client = FakeCluster().client()
+        run_block(client.lock("a"))
+        os._exit(0 if is_free(client) else 1)
+
+    process = multiprocessing.get_context("fork").Process(target=child)
+    with atomic():
+        process.start()
+        process.join(PATIENCE)
+    process.kill()
+    assert process.exitcode == 0
+
+
 def test_connection_gets_its_methods_back(client: Client) -> None:
     connection = connections["default"]
     with mock.patch.object(connection, "commit", wraps=connection.commit) as commit:
@@ -579,7 +596,24 @@ def test_lock_with_less_than_half_of_at_most_is_acquired_again(client: Client, s
         skip_time(26)
         second = run_block(lock)
         assert second > first
-        assert run_block(client.lock("a")) > second  # this block has no maximum
+        assert run_block(client.lock("a", shared=True)) == second  # without a maximum, that of the kept lock counts
+        assert not is_free(client)
+        skip_time(31)
+        assert run_block(client.lock("a")) > second
+
+
+def test_pool_releases_a_kept_member_only_if_it_has_no_other(client: Client, skip_time: Any) -> None:
+    def take(members: list[str]) -> str:
+        with client.lock("pool", one_of=members, ttl=600, at_most=60) as lock:
+            return lock.name
+
+    with atomic():
+        tokens = [run_block(client.lock(name, ttl=600, at_most=60)) for name in "ab"]
+        skip_time(31)
+        assert take(["a", "b", "c"]) == "c"
+        assert [client.get(name).result().holders[0].token for name in "ab"] == tokens
+        assert take(["a", "b"]) == "a"
+        assert client.get("b").result().holders[0].token == tokens[1]
 
 
 def test_lost_lock_is_acquired_again(fake: FakeCluster) -> None:
