@@ -1,10 +1,10 @@
 package io.github.semanode;
 
-import java.util.HashSet;
+import java.util.HashMap;
+import java.util.IdentityHashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import org.jspecify.annotations.Nullable;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -20,8 +20,13 @@ final class EnclosingTransaction {
 
     // Guarded by this.
     private final Map<ThreadHolds.Entry, KeptLock> kept = new LinkedHashMap<>();
-    /** The grants whose token this transaction has checked. The next holder's check waits for its end. */
-    private final Set<Renewer> fenced = new HashSet<>();
+    /**
+     * The grants whose token this transaction has checked, with the number of savepoints before that check. The next
+     * holder's check waits for the transaction's end.
+     */
+    private final Map<Renewer, Integer> fenced = new HashMap<>();
+    /** The savepoints since this object was created, numbered from 1. */
+    private final IdentityHashMap<Object, Integer> savepoints = new IdentityHashMap<>();
 
     private boolean ended;
 
@@ -61,11 +66,21 @@ final class EnclosingTransaction {
     }
 
     synchronized void recordTokenCheck(Renewer grant) {
-        fenced.add(grant);
+        fenced.putIfAbsent(grant, savepoints.size());
     }
 
     synchronized boolean hasCheckedToken(Renewer grant) {
-        return fenced.contains(grant);
+        return fenced.containsKey(grant);
+    }
+
+    synchronized void recordSavepoint(Object savepoint) {
+        savepoints.put(savepoint, savepoints.size() + 1);
+    }
+
+    /** Forgets the token checks that the rollback undoes. An unknown savepoint precedes all of them. */
+    synchronized void recordRollbackTo(Object savepoint) {
+        int number = savepoints.getOrDefault(savepoint, 0);
+        fenced.values().removeIf(savepointsBefore -> savepointsBefore >= number);
     }
 
     /** Releases the kept locks, and waits for the cluster as {@link Hold#close} does. Further calls do nothing. */

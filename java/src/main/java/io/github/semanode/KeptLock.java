@@ -73,11 +73,12 @@ final class KeptLock {
 
     /**
      * Reports whether new work may begin under this grant. A throttle would admit two calls under one grant. Work that
-     * gets less than half of its maximum hold time would risk a cutoff.
+     * gets less than half of its maximum hold time, or else of the grant's, would risk a cutoff.
      */
     boolean isReusableFor(LockOptions wanted) {
         boolean isThrottle = hold.options().atLeast() != 0 || wanted.atLeast() != 0;
-        long neededTime = wanted.atMost() == 0 ? Timeouts.NEVER : wanted.atMost() / 2;
+        long atMost = wanted.atMost() == 0 ? hold.options().atMost() : wanted.atMost();
+        long neededTime = atMost == 0 ? Timeouts.NEVER : atMost / 2;
         boolean hasEnoughTime = !hold.renewer().lease().reachesMaximumWithin(neededTime);
         return !hold.isLost() && !hold.isClosed() && !isThrottle && hasEnoughTime;
     }

@@ -35,6 +35,16 @@ final class SpringTransaction implements TransactionSynchronization {
     }
 
     @Override
+    public void savepoint(Object savepoint) {
+        transaction.recordSavepoint(savepoint);
+    }
+
+    @Override
+    public void savepointRollback(Object savepoint) {
+        transaction.recordRollbackTo(savepoint);
+    }
+
+    @Override
     public void afterCommit() {
         transaction.end(/* mayHaveCommitted= */ true);
     }

@@ -54,6 +54,11 @@ final class EnclosingTransactionTest extends KeptLockTest {
         return ledger;
     }
 
+    @Override
+    boolean hasSavepoints() {
+        return api == DatabaseLedger.Api.JDBC;
+    }
+
     @Test
     void deadlockWithARowEndsBeforeTheWaitersBlock() throws Exception {
         AtomicBoolean blockHasRun = new AtomicBoolean();
@@ -118,7 +123,7 @@ final class EnclosingTransactionTest extends KeptLockTest {
 
     @Test
     void savepointDoesNotEndTheTransaction() throws Exception {
-        assumeTrue(api == DatabaseLedger.Api.JDBC, "JpaTransactionManager has no savepoints by default");
+        assumeTrue(hasSavepoints(), "JpaTransactionManager has no savepoints by default");
         IllegalStateException failure = new IllegalStateException("the work failed");
         Background.Action failing = () -> {
             lock.run(hold -> deposit());

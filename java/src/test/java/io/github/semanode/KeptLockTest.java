@@ -5,6 +5,8 @@ import static java.time.Duration.ofMinutes;
 import static java.util.concurrent.TimeUnit.MINUTES;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
+import static org.springframework.transaction.TransactionDefinition.PROPAGATION_NESTED;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_NOT_SUPPORTED;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_SUPPORTS;
@@ -23,6 +25,7 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
+import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionTemplate;
 
@@ -51,6 +54,10 @@ class KeptLockTest extends RealNodeFixture {
 
     Ledger ledger() {
         return memory;
+    }
+
+    boolean hasSavepoints() {
+        return true;
     }
 
     @AfterEach
@@ -133,6 +140,16 @@ class KeptLockTest extends RealNodeFixture {
         inTransaction(() -> {
             lock.ignoreTransaction().ttl(TTL).run(Hold::check);
             assertThat(isFree(name)).isTrue();
+        });
+    }
+
+    @Test
+    void viewThatReentersAnIgnoringOneIsKept() throws Exception {
+        SemaLock outer = lock.ignoreTransaction().asLock();
+        assertNextHolderReadsAllDeposits(1, () -> {
+            outer.lock();
+            depositUnder(Form.LOCK);
+            outer.unlock();
         });
     }
 
@@ -380,6 +397,8 @@ class KeptLockTest extends RealNodeFixture {
             skip(ofMinutes(3));
             long renewed = limited.call(Hold::token);
             assertThat(renewed).isGreaterThan(first);
+            assertThat(lock.shared().call(Hold::token)).as("without a maximum").isEqualTo(renewed);
+            skip(ofMinutes(6));
             assertThat(lock.call(Hold::token)).as("without a maximum").isGreaterThan(renewed);
         });
     }
@@ -407,6 +426,21 @@ class KeptLockTest extends RealNodeFixture {
             lock.also(second).run(hold -> inNewTransaction(() -> ledger().checkToken(hold)));
             sema.lock(second).run(ledger()::checkToken);
             assertOverlapIsRejected();
+        });
+    }
+
+    @Test
+    void tokenCheckCountsUnlessASavepointUndoesIt() {
+        assumeTrue(hasSavepoints(), "JpaTransactionManager has no savepoints by default");
+        NamedLock both = lock.also(second);
+        inTransaction(() -> {
+            undoWithSavepoint(() -> both.run(ledger()::checkToken));
+            assertOverlapIsRejected();
+            undoWithSavepoint(() -> both.run(ledger()::checkToken));
+            assertOverlapIsRejected();
+            both.run(ledger()::checkToken);
+            undoWithSavepoint(() -> {});
+            lock.also(third).run(Hold::check);
         });
     }
 
@@ -511,6 +545,14 @@ class KeptLockTest extends RealNodeFixture {
     private SimpleLock startJob() {
         LockConfiguration job = new LockConfiguration(Instant.now(), name, ofHours(1), Duration.ZERO);
         return new SemaLockProvider(sema, "").lock(job).orElseThrow();
+    }
+
+    private void undoWithSavepoint(Background.Action work) {
+        new TransactionTemplate(ledger().manager(), new DefaultTransactionDefinition(PROPAGATION_NESTED))
+                .executeWithoutResult(status -> {
+                    Ledger.runUnchecked(work);
+                    status.setRollbackOnly();
+                });
     }
 
     private void inNewTransaction(Background.Action work) {

@@ -2,6 +2,7 @@ package io.github.semanode;
 
 import java.util.concurrent.atomic.AtomicLong;
 import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.SavepointManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.AbstractPlatformTransactionManager;
 import org.springframework.transaction.support.DefaultTransactionStatus;
@@ -15,7 +16,29 @@ final class MemoryLedger extends AbstractPlatformTransactionManager implements L
         long balance;
     }
 
+    private record Savepoint(long balance) {}
+
+    /** Spring creates one of these for each scope, also for a nested one, so the state is in the thread's Write. */
+    private final class Scope implements SavepointManager {
+        @Override
+        public Object createSavepoint() {
+            return new Savepoint(currentWrite().balance);
+        }
+
+        @Override
+        public void rollbackToSavepoint(Object savepoint) {
+            currentWrite().balance = ((Savepoint) savepoint).balance();
+        }
+
+        @Override
+        public void releaseSavepoint(Object savepoint) {}
+    }
+
     private final AtomicLong committed = new AtomicLong();
+
+    MemoryLedger() {
+        setNestedTransactionAllowed(true);
+    }
 
     @Override
     public PlatformTransactionManager manager() {
@@ -41,7 +64,7 @@ final class MemoryLedger extends AbstractPlatformTransactionManager implements L
 
     @Override
     protected Object doGetTransaction() {
-        return new Write();
+        return new Scope();
     }
 
     @Override
@@ -51,7 +74,7 @@ final class MemoryLedger extends AbstractPlatformTransactionManager implements L
 
     @Override
     protected void doBegin(Object transaction, TransactionDefinition definition) {
-        TransactionSynchronizationManager.bindResource(this, transaction);
+        TransactionSynchronizationManager.bindResource(this, new Write());
     }
 
     @Override
