@@ -126,7 +126,7 @@ func checkLimits(t *testing.T, from release, dir string) {
 		late.expectPaused("paused", 2)
 		late.mustAcquire("cleared", 3, false)
 
-		// The recorded waiters are granted before they resume, so they cannot have queued anew.
+		// No client resumes these waiters, so their grants prove that the stored queues are intact.
 		c.alice.clearLimit("pool")
 		c.alice.clearLimit("paused")
 		c.alice.expectHolder("pool", "throttled")

@@ -38,7 +38,7 @@ func TestTimeLeftSortsSoonestFirstAndIgnoresRenewals(t *testing.T) {
 		tokens[name] = info.Token
 	}
 	acquire("c", time.Hour)
-	acquire("a", time.Hour+time.Millisecond) // the page compares milliseconds, and both grants can fall into one
+	acquire("a", time.Hour+time.Millisecond) // the UI would sort two grants of the same millisecond by name
 	acquire("b", 2*time.Hour)
 	acquire("d", 10*time.Minute)
 	// A renewal that the page displays proves that it has polled since the sort.
