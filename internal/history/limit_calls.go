@@ -56,19 +56,19 @@ func (e *evidence) attributeChanges(f *finding, s *semaphore) (changes []attribu
 		}
 	}
 	for _, c := range e.log.operator.changes[s.name] {
-		by := e.callOf(c, unused)
+		by := callOf(c, unused)
 		if by == nil {
 			f.add(Violation{Text: fmt.Sprintf("entry %d (term %d), stored at %s, gave %q %v, but every call that requested that "+
 				"had failed, returned or already taken effect", c.entry.Index, c.entry.Term, clock(c.entry.At), s.name, c.limit)})
 		}
 		unused = slices.DeleteFunc(unused, func(op *Op) bool { return op == by })
-		if by != nil && !e.mustBeLogged(by) { // its response does not show that the entry was committed
+		if by != nil && by.Outcome != OK { // its response does not show that the entry was committed
 			by = nil
 		}
 		changes = append(changes, attributedChange{c, by})
 	}
 	for _, op := range unused {
-		if e.mustBeLogged(op) {
+		if op.Outcome == OK {
 			f.add(newViolation(fmt.Sprintf("%s gave %q %v, but the log has no such change during the call",
 				op.Client, s.name, op.requestedLimit()), []*Op{op}))
 		}
@@ -78,12 +78,12 @@ func (e *evidence) attributeChanges(f *finding, s *semaphore) (changes []attribu
 
 // callOf returns the call that made a change, or nil. Clears have no owner, so several calls may match. It then returns
 // the one that must take effect first, which leaves the most choices for later changes.
-func (e *evidence) callOf(c limitChange, calls []*Op) (best *Op) {
+func callOf(c limitChange, calls []*Op) (best *Op) {
 	for _, op := range calls {
 		returned := op.Outcome == OK && op.End < c.entry.At
 		switch {
 		case op.requestedLimit() != c.limit, op.Start > c.entry.At, returned:
-		case best == nil, e.needsEntrySooner(op, best):
+		case best == nil, needsEntrySooner(op, best):
 			best = op
 		}
 	}
@@ -91,20 +91,11 @@ func (e *evidence) callOf(c limitChange, calls []*Op) (best *Op) {
 }
 
 // needsEntrySooner reports whether op has less time left to take effect than other.
-func (e *evidence) needsEntrySooner(op, other *Op) bool {
-	if e.mustBeLogged(op) != e.mustBeLogged(other) {
-		return e.mustBeLogged(op)
-	}
+func needsEntrySooner(op, other *Op) bool {
 	if op.Outcome == OK && other.Outcome == OK {
 		return op.End < other.End
 	}
 	return op.Outcome == OK
-}
-
-// mustBeLogged reports whether the log must have a change for the op. Until the first limit, a clear makes none.
-func (e *evidence) mustBeLogged(op *Op) bool {
-	nothingToClear := op.Kind == ClearLimit && op.Start <= e.log.operator.first
-	return op.Outcome == OK && !nothingToClear
 }
 
 // reportsLimit reports whether the op's response shows a name's limit, or at least that the name is not paused. The

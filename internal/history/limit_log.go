@@ -63,7 +63,6 @@ type limitChange struct {
 // limitLog tracks the limits that the log's commands request.
 type limitLog struct {
 	changes map[string][]limitChange // by name, in log order
-	first   time.Duration            // when the first change of any name was stored, or never
 	decided map[sema.Attempt]bool    // attempts that may not change a limit any more; Client and Seq only
 	// replaced has the previous limit of the name that the current command changes. That command may first make
 	// grants that were already due, to which the previous limit still applies.
@@ -71,7 +70,7 @@ type limitLog struct {
 }
 
 func newLimitLog() limitLog {
-	return limitLog{changes: map[string][]limitChange{}, first: math.MaxInt64, decided: map[sema.Attempt]bool{},
+	return limitLog{changes: map[string][]limitChange{}, decided: map[sema.Attempt]bool{},
 		replaced: map[string]limit{}}
 }
 
@@ -106,10 +105,7 @@ func (a *logCheck) trackLimit(e Entry, c fsm.Command, r fsm.Result, report repor
 	clear(l.replaced)
 	attempt := sema.Attempt{Client: c.Attempt.Client, Seq: c.Attempt.Seq}
 	switch {
-	case r.Err != nil:
-	case c.Kind == fsm.Release && c.Token == 0: // also stands for a clear before the first limit
-		l.decided[attempt] = true
-	case c.Kind != fsm.SetLimit:
+	case r.Err != nil, c.Kind != fsm.SetLimit:
 	case l.decided[attempt] && !attempt.Client.IsZero():
 		a.coverage.LimitDuplicates++
 		if !r.Limit.Repeated {
@@ -129,7 +125,6 @@ func (a *logCheck) changeLimit(e Entry, c fsm.Command) {
 	}
 	l.replaced[c.Name] = l.of(c.Name)
 	l.changes[c.Name] = append(l.changes[c.Name], limitChange{next, e})
-	l.first = min(l.first, e.At)
 	a.coverage.LimitChanges++
 	a.inspect([]part{{name: c.Name}})
 }

@@ -33,9 +33,7 @@ const (
 // the leader.
 type LimiterClient interface {
 	// SetLimit sets or clears the limit of one name, which need not be in use. It ends no lock.
-	//
-	// The first limit raises the cluster's feature level to 7. That fails with UPGRADING unless every
-	// member is running and supports that level. SetLimit fails with LIMIT if 1,000 other names have a limit.
+	// It fails with LIMIT if 1,000 other names have a limit.
 	SetLimit(ctx context.Context, in *SetLimitRequest, opts ...grpc.CallOption) (*SetLimitResponse, error)
 	// ListLimits returns all limits of the names that start with a prefix and that the caller may read.
 	ListLimits(ctx context.Context, in *ListLimitsRequest, opts ...grpc.CallOption) (*ListLimitsResponse, error)
@@ -77,9 +75,7 @@ func (c *limiterClient) ListLimits(ctx context.Context, in *ListLimitsRequest, o
 // the leader.
 type LimiterServer interface {
 	// SetLimit sets or clears the limit of one name, which need not be in use. It ends no lock.
-	//
-	// The first limit raises the cluster's feature level to 7. That fails with UPGRADING unless every
-	// member is running and supports that level. SetLimit fails with LIMIT if 1,000 other names have a limit.
+	// It fails with LIMIT if 1,000 other names have a limit.
 	SetLimit(context.Context, *SetLimitRequest) (*SetLimitResponse, error)
 	// ListLimits returns all limits of the names that start with a prefix and that the caller may read.
 	ListLimits(context.Context, *ListLimitsRequest) (*ListLimitsResponse, error)
