@@ -97,6 +97,14 @@ func (a *acquisition) heldName() string {
 	return a.Name
 }
 
+// queueOwner returns the owner that the cluster shows while the acquisition waits.
+func (a *acquisition) queueOwner() string {
+	if a.OneOf != nil {
+		return a.Owner + " (pool queue)"
+	}
+	return a.Owner
+}
+
 // leave makes the block end, now or as soon as it is entered, and does not wait for the result.
 func (a *acquisition) leave() *acquisition {
 	a.send(protocol.OpRelease)

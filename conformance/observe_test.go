@@ -43,7 +43,7 @@ func (a *acquisition) awaitQueued() *acquisition {
 		if closed(a.ended) {
 			a.scene.must(a.endedEarly("wait"))
 		}
-		return slices.Contains(l.Queue, nodes.Waiter{Owner: a.Owner})
+		return slices.Contains(l.Queue, nodes.Waiter{Owner: a.queueOwner()})
 	})
 	a.update(func(o *observations) { o.queued = protocol.Now() })
 	return a
@@ -83,7 +83,7 @@ func (s *scene) requireQueue(period time.Duration, waiters ...*acquisition) {
 	const interval = 500 * time.Millisecond
 	var want []nodes.Waiter
 	for _, a := range waiters {
-		want = append(want, nodes.Waiter{Owner: a.Owner})
+		want = append(want, nodes.Waiter{Owner: a.queueOwner()})
 	}
 	for end := time.Now().Add(period); ; s.sleep(interval) {
 		if got := s.lockState(waiters[0].Name).Queue; !slices.Equal(got, want) {

@@ -192,7 +192,7 @@ func TestPoolHeadQueuesAgainAfterLosingQueueLock(t *testing.T) {
 				second := p.enqueue(t.Context(), p.c.Client(), client.LockOptions{Owner: "second"}, 2)
 				lose(p, head)
 				p.c.Eventually("the first caller waits behind the second", func() error {
-					if info, err := p.operator.Get(t.Context(), rigQueue); info.Owner != "second" || info.Waiting != 1 {
+					if info, err := p.operator.Get(t.Context(), rigQueue); info.Owner != "second (pool queue)" || info.Waiting != 1 {
 						return fmt.Errorf("the queue lock is %+v, %v", info, err)
 					}
 					return nil

@@ -7,10 +7,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
 )
 
 // setLimit sets a limit with the owner "alice".
@@ -76,9 +78,11 @@ func TestLimitWarnsIfItHasNoEffect(t *testing.T) {
 	l := startLocks(t)
 	sh := shell{t, l.endpoints}
 	l.takePermits("exports", 1)
+	l.acquire("mutex")
 	sh.run("limit", "exports", "4").mustSucceed(t)
 	for args, warning := range map[string]string{
 		"exports 5":    `the callers of "exports" allow only 4 permits`,
+		"mutex 1":      `the callers of "mutex" allow only 1 permit`,
 		"export* 0":    `"export*" has no holders or waiters`,
 		"typo --clear": `"typo" had no limit`,
 	} {
@@ -87,7 +91,37 @@ func TestLimitWarnsIfItHasNoEffect(t *testing.T) {
 			t.Errorf("limit %s: got %+v, want success and the warning %s", args, r, warning)
 		}
 	}
-	l.wantLimits("export*=0", "exports=5")
+	l.wantLimits("export*=0", "exports=5", "mutex=1")
+}
+
+func TestLimitRejectsQueueOfPool(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
+	sh := shell{t, l.endpoints}
+	wantRejection := func() {
+		t.Helper()
+		for _, number := range []string{"0", "1", "5"} {
+			expectContains(t, sh.run("limit", "rigs", number).mustFail(t, exitFailed), `"rigs"`, "queue of a pool", "pause each member")
+		}
+		l.wantLimits()
+	}
+	_, err := l.LockOneOf(testContext(t), "rigs", []string{"rig/a"}, client.LockOptions{})
+	must(t, err)
+	l.wantFree("rigs")
+	wantRejection()
+
+	head := l.lock("rigs", []string{"--one-of", "rig/a"}, "true")
+	head.waitForStderr("all members are busy")
+	wantRejection()
+	head.signal(syscall.SIGINT)
+	head.result()
+
+	l.setLimit("rigs", 3) // as an earlier release allowed
+	sh.run("limit", "rigs", "--clear").mustSucceed(t)
+	sh.run("limit", "rig/a", "0").mustSucceed(t)
+	l.acquire("rigs") // it is an ordinary lock from now on
+	sh.run("limit", "rigs", "0").mustSucceed(t)
+	l.wantLimits("rig/a=0", "rigs=0")
 }
 
 func TestLimitRejectsBadInputAndChangesNothing(t *testing.T) {

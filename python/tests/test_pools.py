@@ -298,6 +298,19 @@ def test_invalid_members_are_rejected(client: Client, members: Any) -> None:
         client.lock("rigs", one_of=members)
 
 
+@pytest.mark.parametrize("owner", ["x" * 257, "\ud800"], ids=["too long", "surrogate"])
+def test_invalid_owner_is_rejected_before_the_wait(client: Client, owner: str) -> None:
+    with pytest.raises(semanode.InvalidRequest, match="owner"):
+        token_of(client.lock("rigs", one_of=["a"], owner=owner))
+    assert not client.history().result().records
+
+
+@pytest.mark.parametrize(("owner", "kept"), [("alice", "alice"), ("é" * 128, "é" * 121)], ids=["short", "longest"])
+def test_owner_of_the_queue_lock_marks_the_pool(client: Client, owner: str, kept: str) -> None:
+    with client.lock("rigs", one_of=["a"], owner=owner):
+        assert {record.owner for record in client.history().result().records} == {owner, f"{kept} (pool queue)"}
+
+
 def test_also_and_once_are_rejected(client: Client) -> None:
     with pytest.raises(semanode.InvalidRequest, match="also"):
         client.synchronized("rigs", one_of=["a"], also=["b"])(lambda: None)()
