@@ -1,7 +1,9 @@
 package compat_test
 
 import (
+	"errors"
 	"slices"
+	"syscall"
 	"testing"
 	"testing/synctest"
 
@@ -126,12 +128,25 @@ func checkLimits(t *testing.T, from release, dir string) {
 		late.expectPaused("paused", 2)
 		late.mustAcquire("cleared", 3, false)
 
-		// No client resumes these waiters, so their grants prove that the stored queues are intact.
+		// Before feature level 8, the multi-lock had reserved its first name. The node raises the level by itself.
+		testutil.Until(t, "the multi-lock has no reservation", func() bool { return c.alice.isUnused("free") })
+		token := late.mustAcquire("free", 4, false)
+		c.as("later", nil).enqueue("free", false)
+
+		// No client resumes the recorded waiters, so their grants prove that the stored queues are intact.
 		c.alice.clearLimit("pool")
 		c.alice.clearLimit("paused")
+		late.release("free", token)
 		c.alice.expectHolder("pool", "throttled")
 		c.alice.expectHolder("paused", "paused")
+		c.alice.expectHolder("free", "paused")
 	})
+}
+
+// isUnused reports whether a name has no holder, waiter or reservation.
+func (c caller) isUnused(name string) bool {
+	_, err := c.sema.Get(c.context(), &semav1.GetRequest{Name: name})
+	return errors.Is(wire.ErrorFromStatus(err), sema.ErrNotFound)
 }
 
 // expectHolder checks that owner is one of the holders of a name.
@@ -160,7 +175,8 @@ func (c callers) checkFirstLimit() {
 	operator.expectPaused("first-limit", 2)
 }
 
-// A pause from before the upgrade stays in force at every step, and the commands of both versions can change limits.
+// A pause from before the upgrade stays in force at every step, and the commands of both versions can change limits. A
+// multi-lock that waits at a pause loses its reservation with the last node's upgrade, and keeps its turn.
 func TestRollingUpgradeKeepsLimits(t *testing.T) {
 	t.Parallel()
 	oldProgram := previous.program(t)
@@ -168,8 +184,20 @@ func TestRollingUpgradeKeepsLimits(t *testing.T) {
 	c.run(oldProgram, "limit", "job", "0")
 	waiter := c.queue(oldProgram, "job")
 	testutil.Until(t, "the waiter is queued", func() bool { return c.get("job").Waiting == 1 })
-	for _, step := range upgradeSteps {
+	c.run(oldProgram, "limit", "frozen", "0")
+	multi := c.queue(oldProgram, "runner", "--also", "frozen")
+	testutil.Until(t, "the multi-lock is queued", func() bool { return c.get("frozen").Waiting == 1 })
+	var later [2]*testutil.Process
+	for i := range later {
+		later[i] = c.queue(oldProgram, "runner")
+		testutil.Until(t, "the later request is queued", func() bool { return c.get("runner").Waiting == i+1 })
+	}
+	for i, step := range upgradeSteps {
 		c.advance(step)
+		hasOldNode := i < len(upgradeSteps)-1
+		if got := c.get("runner"); hasOldNode && (got.Waiting != 2 || got.token() != 0) {
+			t.Errorf("%+v: the reserved name is %+v, want two waiters and no holder", step, got)
+		}
 		if got := c.get("job"); got.Waiting != 1 || got.token() != 0 {
 			t.Errorf("%+v: the paused name is %+v, want a waiter and no holder", step, got)
 		}
@@ -183,4 +211,9 @@ func TestRollingUpgradeKeepsLimits(t *testing.T) {
 	}
 	c.run(oldProgram, "limit", "job", "--clear")
 	waiter.AwaitOutput()
+
+	later[0].AwaitOutput()
+	c.run(oldProgram, "limit", "frozen", "--clear")
+	later[0].Stop(syscall.SIGTERM)
+	multi.AwaitOutput() // the other waiter would keep the name
 }

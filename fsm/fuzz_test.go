@@ -185,7 +185,7 @@ func seedEntries(f *fuzz.F) (entries [][]byte) {
 func seedSnapshots(f *fuzz.F) [][]byte {
 	few, _ := withHolds(f, 3)
 	seeds := [][]byte{snapshotOf(f, fsm.New()), snapshotOf(f, fullMachine(f)), snapshotOf(f, withoutQueues(f)), snapshotOf(f, few),
-		snapshotOf(f, withAccounts(f)), snapshotOf(f, withMultiLocks(f).m)}
+		snapshotOf(f, withAccounts(f)), snapshotOf(f, withMultiLocks(f).m), snapshotOf(f, withParking(f).m)}
 	for _, name := range slices.Sorted(maps.Keys(contradictorySnapshots)) {
 		s := decodeSnapshot(f, seeds[1])
 		contradictorySnapshots[name].change(s)

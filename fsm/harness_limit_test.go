@@ -31,6 +31,16 @@ func (l storedLimits) pauses(name string) bool {
 	return limited && permits == 0
 }
 
+// firstPaused returns the first paused name of a request, or "".
+func (l storedLimits) firstPaused(parts []sema.Part) string {
+	for _, p := range parts {
+		if l.pauses(p.Name) {
+			return p.Name
+		}
+	}
+	return ""
+}
+
 // admit reports whether the limit of a name allows a request to join its other users.
 func (l storedLimits) admit(request sema.Part, others []sema.Part) bool {
 	permits, limited := l[request.Name]

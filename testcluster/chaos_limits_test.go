@@ -8,7 +8,8 @@ import (
 	"github.com/semanode/sema/testcluster"
 )
 
-// Operators change limits over gRPC and HTTP, while their calls are repeated and lose their responses.
+// Operators change limits over gRPC and HTTP, while their calls are repeated and lose their responses. Their pauses
+// park multi-locks.
 func TestChaosChecksLimits(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
@@ -21,7 +22,8 @@ func TestChaosChecksLimits(t *testing.T) {
 		Duration: 3 * time.Minute, Schedule: schedule,
 		Workload: testcluster.Workload{Limits: true, MultiLocks: true, Clients: 2, HTTPWorkers: 1, Semaphores: 3,
 			Think: time.Second, Timeout: time.Second}})
-	if c := report.Coverage; min(c.LimitChanges, c.LimitDuplicates, c.GrantsByLimitChange) == 0 {
+	c := report.Coverage
+	if min(c.LimitChanges, c.LimitDuplicates, c.GrantsByLimitChange, c.GrantsAfterParking, c.ParkingsWithReservations) == 0 {
 		t.Errorf("inconclusive run: %v", c)
 	}
 }

@@ -382,8 +382,8 @@ func TestChaos(t *testing.T) {
 		t.Errorf("inconclusive runs: %v; want at least 1 of each", c)
 	}
 	if c := total.coverage; total.withLimits >= 5*time.Hour && *chaosFaults+*chaosSchedule == "" &&
-		min(c.LimitChanges, c.LimitDuplicates, c.GrantsByLimitChange) == 0 {
-		t.Errorf("inconclusive runs: %v; want changes of limits, with duplicates and grants", c)
+		min(c.LimitChanges, c.LimitDuplicates, c.GrantsByLimitChange, c.GrantsAfterParking, c.ParkingsWithReservations) == 0 {
+		t.Errorf("inconclusive runs: %v; want changes of limits, with duplicates, grants and parked multi-locks", c)
 	}
 	if f := total.features; total.byWorkload["mixed"] >= 50*time.Hour && *chaosSchedule == "" &&
 		(f.Met != feature.Within(feature.All) || f.GrantsAtRaise == 0) {

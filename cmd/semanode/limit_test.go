@@ -243,6 +243,36 @@ func TestWatchReportsLimits(t *testing.T) {
 	watch.waitForStdout(`"a" no longer limited`)
 }
 
+func TestCommandsShowParkedMultiLock(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
+	sh := shell{t, l.endpoints}
+	held := l.acquire("prod")
+	watch := start(t, "watch", "--endpoints", l.endpoints)
+	waiter := l.lock("runner", []string{"--also", "prod", "--owner", "deployer"}, "echo deployed")
+	watch.waitForStdout(`"runner" reserved for deployer`)
+
+	l.setLimit("prod", 0)
+	l.release(held)
+	watch.waitForStdout(`"runner" no longer reserved for deployer`)
+	l.wantFree("runner")
+	for _, args := range [][]string{{"get", "prod"}, {"list"}} {
+		if text := sh.run(args...).mustSucceed(t); strings.Contains(text, "reserved") || !strings.Contains(text, "paused by alice") {
+			t.Errorf("%v shows a reservation, or no pause:\n%s", args, text)
+		}
+	}
+	expectContains(t, sh.run("get", "prod").mustSucceed(t), "deployer")
+
+	staging := l.acquire("runner")
+	late := l.lock("runner", []string{"--also", "prod", "--wait", "1h"}, "true")
+	late.waitForStderr(`"prod" is paused by alice`)
+	late.waitForStderr("position 2")
+	sh.run("limit", "prod", "--clear").mustSucceed(t)
+	waiter.waitForStderr(`"runner" is held`)
+	l.release(staging)
+	waiter.waitForStdout("deployed")
+}
+
 func TestSnapshotCommandsListLimits(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)

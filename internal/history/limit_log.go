@@ -83,6 +83,16 @@ func (l *limitLog) of(name string) limit {
 	return changes[len(changes)-1].limit
 }
 
+// firstPaused returns the first name of a request that is currently paused, or "".
+func (l *limitLog) firstPaused(parts []part) string {
+	for _, p := range parts {
+		if l.of(p.name).paused() {
+			return p.name
+		}
+	}
+	return ""
+}
+
 // lastPauseEnd returns the end of a name's latest pause that had begun at the given time. That is zero if there is no
 // such pause, and the maximum duration if it never ended.
 func (l *limitLog) lastPauseEnd(name string, at time.Duration) time.Duration {

@@ -75,30 +75,40 @@ func TestLogCheckOfLimits(t *testing.T) {
 	repeated := pause
 	repeated.executed.Attempt.Seq++
 	idle := faithful(fsm.Command{Kind: fsm.Query})
+	parking := faithful(fsm.Mark(fsm.LevelParking))
+	withoutParking := misapplied{logged: parking.logged, executed: idle.executed}
+	holdB := wait(sema.Terms{})
+	holdB.logged.Name = "b"
+	holdB.executed.Name = "b"
 	type steps = []misapplied
 	for name, c := range map[string]struct {
 		steps
 		want string // in a violation; empty if there must be none
 	}{
-		"a limit queues a reader":          {steps{set(1, 1), reader(1), reader(1)}, ""},
-		"holders exceed a later limit":     {steps{reader(1), reader(1), set(1, 1)}, ""},
-		"a heavy request runs alone":       {steps{set(1, 1), reader(2), reader(1)}, ""},
-		"a paused key is replaced":         {steps{swap(0), pause, swap(1)}, ""},
-		"a duplicate is ignored":           {steps{pause, set(-1, -1), pause}, ""},
-		"a pause keeps an expired lock":    {steps{reader(1), pause, reader(1), idle, idle, idle, idle, idle, idle, idle}, ""},
-		"a grant exceeds the limit":        {steps{set(1, 2), reader(1), reader(1)}, "exceeds the limit 1"},
-		"a heavy request is not alone":     {steps{set(1, 3), reader(1), reader(2)}, "exceeds the limit 1"},
-		"a raise grants too much":          {steps{pause, reader(1), reader(1), set(1, 2)}, "exceeds the limit 1"},
-		"a paused name is granted":         {steps{set(0, 1), wait(sema.Terms{})}, "exceeds the limit 0"},
-		"a multi-lock has a paused name":   {steps{set(0, 1), multi}, "exceeds the limit 0"},
-		"a swap creates a paused key":      {steps{set(0, 1), swap(0)}, "exceeds the limit 0"},
-		"a limit overrides the caller's":   {steps{set(5, 5), reader(1), reader(1), widened}, "exceeds the permit limit"},
-		"a duplicate undoes a clear":       {steps{pause, set(-1, -1), repeated}, "a duplicate changed the limit"},
-		"another limit is stored":          {steps{set(1, 2)}, "want the limit 1"},
-		"a pause is not shown":             {steps{set(0, 1)}, "its reservations are []"},
-		"a queue is blocked after a clear": {steps{pause, reader(1), set(-1, 0)}, "no holder or older request blocks it"},
-		"a queue is blocked after a raise": {steps{set(1, 1), reader(1), reader(1), set(2, 1)}, "no holder or older request blocks it"},
-		"an expired lock fills the limit":  {steps{reader(1), set(1, 1), reader(1), idle, idle, idle, idle, idle, idle, idle}, "only expired locks"},
+		"a limit queues a reader":                 {steps{set(1, 1), reader(1), reader(1)}, ""},
+		"holders exceed a later limit":            {steps{reader(1), reader(1), set(1, 1)}, ""},
+		"a heavy request runs alone":              {steps{set(1, 1), reader(2), reader(1)}, ""},
+		"a paused key is replaced":                {steps{swap(0), pause, swap(1)}, ""},
+		"a duplicate is ignored":                  {steps{pause, set(-1, -1), pause}, ""},
+		"a pause keeps an expired lock":           {steps{reader(1), pause, reader(1), idle, idle, idle, idle, idle, idle, idle}, ""},
+		"a multi-lock is parked":                  {steps{parking, pause, multi}, ""},
+		"an old level does not park":              {steps{pause, multi}, ""},
+		"a pause ends a wait for an expired lock": {steps{parking, holdB, multi, idle, idle, idle, idle, pause, idle, idle, set(-1, -1)}, ""},
+		"a multi-lock reserves during a pause":    {steps{withoutParking, pause, multi}, `although "a" is paused`},
+		"a multi-lock stays parked":               {steps{parking, pause, multi, set(-1, 0)}, "want one queue, and reservations"},
+		"a grant exceeds the limit":               {steps{set(1, 2), reader(1), reader(1)}, "exceeds the limit 1"},
+		"a heavy request is not alone":            {steps{set(1, 3), reader(1), reader(2)}, "exceeds the limit 1"},
+		"a raise grants too much":                 {steps{pause, reader(1), reader(1), set(1, 2)}, "exceeds the limit 1"},
+		"a paused name is granted":                {steps{set(0, 1), wait(sema.Terms{})}, "exceeds the limit 0"},
+		"a multi-lock has a paused name":          {steps{set(0, 1), multi}, "exceeds the limit 0"},
+		"a swap creates a paused key":             {steps{set(0, 1), swap(0)}, "exceeds the limit 0"},
+		"a limit overrides the caller's":          {steps{set(5, 5), reader(1), reader(1), widened}, "exceeds the permit limit"},
+		"a duplicate undoes a clear":              {steps{pause, set(-1, -1), repeated}, "a duplicate changed the limit"},
+		"another limit is stored":                 {steps{set(1, 2)}, "want the limit 1"},
+		"a pause is not shown":                    {steps{set(0, 1)}, "its reservations are []"},
+		"a queue is blocked after a clear":        {steps{pause, reader(1), set(-1, 0)}, "no holder or older request blocks it"},
+		"a queue is blocked after a raise":        {steps{set(1, 1), reader(1), reader(1), set(2, 1)}, "no holder or older request blocks it"},
+		"an expired lock fills the limit":         {steps{reader(1), set(1, 1), reader(1), idle, idle, idle, idle, idle, idle, idle}, "only expired locks"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := logViolations(t, c.steps)

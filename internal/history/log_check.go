@@ -22,6 +22,7 @@ type logCheck struct {
 	parts       map[requester][]part     // as requested, unless that was a plain exclusive lock
 	waiters     map[requester]*waiter    // the latest of each requester, under each of its names
 	arrivals    int
+	level       int      // the highest feature level of any command
 	inspected   []string // the names that checkState reads, ascending
 	operator    limitLog
 	coverage    Coverage
@@ -125,6 +126,7 @@ func (a *logCheck) partsOf(by requester) []part {
 func (a *logCheck) checkCommand(e Entry, c fsm.Command, r fsm.Result) {
 	report := a.reporter(e)
 	a.storedAt = e.At
+	a.level = max(a.level, c.Level())
 	a.trackLimit(e, c, r, report)
 	a.checkEffects(c, effects(r), report)
 	switch h := a.holds[r.Info.Token]; {
@@ -247,6 +249,9 @@ func grantedBy(f fsm.Effect) uint64 {
 func (a *logCheck) grant(info sema.Info, deadline fsm.Time, report reporter) {
 	for _, p := range a.partsOf(requester{info.Name, info.Owner}) {
 		a.checkWithinLimit(info.Token, p, report)
+	}
+	if w := a.waiters[requester{info.Name, info.Owner}]; w != nil && w.wasParked {
+		a.coverage.GrantsAfterParking++
 	}
 	a.addHold(info, deadline, report)
 }

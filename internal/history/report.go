@@ -49,6 +49,10 @@ type Coverage struct {
 	LimitChanges        int // commands that set or cleared a limit
 	LimitDuplicates     int // duplicates of those commands
 	GrantsByLimitChange int // grants that raising or clearing a limit allowed
+
+	ParkedMultiLocks         int // multi-locks that waited for a paused name other than their first
+	GrantsAfterParking       int // grants to those multi-locks
+	ParkingsWithReservations int // times that a pause ended the reservations of a multi-lock
 }
 
 // Add adds the counts of other to c.
@@ -61,13 +65,18 @@ func (c *Coverage) Add(other Coverage) {
 	c.LimitChanges += other.LimitChanges
 	c.LimitDuplicates += other.LimitDuplicates
 	c.GrantsByLimitChange += other.GrantsByLimitChange
+	c.ParkedMultiLocks += other.ParkedMultiLocks
+	c.GrantsAfterParking += other.GrantsAfterParking
+	c.ParkingsWithReservations += other.ParkingsWithReservations
 }
 
 // String returns the counts as text.
 func (c Coverage) String() string {
 	return fmt.Sprintf("%d multi-locks, %d revocations, %d renewals rejected; %d failovers and %d loaded snapshots during a reservation; "+
-		"%d changes of limits, with %d duplicates and %d grants",
-		c.MultiLocks, c.Revocations, c.RejectedRenewals, c.Failovers, c.Snapshots, c.LimitChanges, c.LimitDuplicates, c.GrantsByLimitChange)
+		"%d changes of limits, with %d duplicates and %d grants; "+
+		"%d multi-locks parked and %d granted afterwards, %d losses of reservations to a pause",
+		c.MultiLocks, c.Revocations, c.RejectedRenewals, c.Failovers, c.Snapshots, c.LimitChanges, c.LimitDuplicates, c.GrantsByLimitChange,
+		c.ParkedMultiLocks, c.GrantsAfterParking, c.ParkingsWithReservations)
 }
 
 // Report is the result of a check.
