@@ -2,6 +2,7 @@ package tlsfiles
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -41,6 +42,24 @@ func TestTruncatedFilesAreRejected(t *testing.T) {
 			if _, err := c.check(cfg, time.Now()); (err == nil) != good {
 				t.Fatalf("%s with %d of %d bytes, of which the first certificate has %d: %v", name, n, len(whole), end, err)
 			}
+		}
+	}
+}
+
+func TestCertificateAppendedInUTF16IsNamedAsTheCause(t *testing.T) {
+	ca := pkitest.New(t)
+	pair := ca.Issue(nil)
+	var appended []byte
+	for _, c := range pkitest.New(t).PEM {
+		appended = append(appended, c, 0)
+	}
+	cfg := Config{Cert: "cert.pem", Key: "key.pem", CA: "ca.pem", Use: Node}
+	for name, c := range map[string]contents{
+		cfg.Cert: {cert: slices.Concat(pair.Cert, appended), key: pair.Key, ca: ca.PEM},
+		cfg.CA:   {cert: pair.Cert, key: pair.Key, ca: slices.Concat(ca.PEM, appended)},
+	} {
+		if _, err := c.check(cfg, time.Now()); err == nil || !strings.Contains(err.Error(), name) || !strings.Contains(err.Error(), "UTF-16") {
+			t.Errorf("%s: got %v, want an error that names the file and the encoding", name, err)
 		}
 	}
 }
