@@ -41,7 +41,7 @@ func TestWatchDescribesCutoffsAndReservations(t *testing.T) {
 		{reserved("b"), queued, "no longer reserved for ann; ann is waiting at position 1, multi-lock of 3 names"},
 		{free, sema.Semaphore{Reserved: 200}, "has 200 reservations"},
 	} {
-		if got := strings.Join(diffEvents(output.Printer{}, tc.before, tc.after, nil, true), "; "); got != tc.want {
+		if got := strings.Join(diffEvents(output.Printer{}, tc.before, tc.after, nil, liveChange), "; "); got != tc.want {
 			t.Errorf("got %q, want %q", got, tc.want)
 		}
 	}

@@ -17,7 +17,7 @@ func TestOutputMarksLockWithoutTTL(t *testing.T) {
 	brief.Timeout = time.Millisecond
 	brief.ExpiresAt = at
 	events := func(before []sema.Info, after sema.Info) string {
-		return strings.Join(holderEvents(output.Printer{}, before, []sema.Info{after}, nil, true), "; ")
+		return strings.Join(holderEvents(output.Printer{}, before, []sema.Info{after}, nil, liveChange), "; ")
 	}
 	row := holderRow(output.Printer{}, forever)
 	for _, tc := range []struct{ got, want string }{

@@ -31,6 +31,35 @@ func TestWatchReportsEndedHolderOnce(t *testing.T) {
 	}
 }
 
+// The full state after a restart does not show whether a missing lock was released, was force-released or expired.
+func TestWatchClaimsNoReleaseAfterRestart(t *testing.T) {
+	held := func(name string, token uint64, owner string) sema.Semaphore {
+		return sema.Semaphore{Name: name, Holders: []sema.Info{{Name: name, Token: token, Owner: owner}}, Holding: 1}
+	}
+	reported := held("c", 3, "carol")
+	var out strings.Builder
+	print := changePrinter(output.Printer{W: &out})
+	must(t, print(sema.Change{Semaphores: []sema.Semaphore{held("a", 1, "alice"), held("b", 2, "bob"), reported}, Synced: true}))
+	out.Reset()
+	for _, change := range []sema.Change{
+		{Restart: true},
+		{Semaphores: []sema.Semaphore{held("b", 4, "dave")}, Ended: []sema.EndedHold{{Info: reported.Holders[0], Forced: true}}},
+		{Synced: true},
+		{Semaphores: []sema.Semaphore{{Name: "b"}}},
+	} {
+		must(t, print(change))
+	}
+	got := strings.Join(regexp.MustCompile(`"[a-c]" .*`).FindAllString(out.String(), -1), "\n")
+	want := `"a" no longer held by alice
+"b" no longer held by bob
+"b" acquired by dave
+"c" force-released: was held by carol
+"b" released by dave`
+	if got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
 func TestDiffEventsInfersEventsFromStates(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	hold := func(token uint64, owner string) sema.Info {
@@ -62,11 +91,11 @@ func TestDiffEventsInfersEventsFromStates(t *testing.T) {
 		{free, sema.Semaphore{Holders: []sema.Info{a}, Holding: 200, Line: []sema.Ticket{ticket(1, "b")}, Waiting: 300}, nil, "held by 200 clients; 300 waiting"},
 		{held(nil, a), held(nil, a), nil, ""},
 	} {
-		if got := strings.Join(diffEvents(output.Printer{}, tc.before, tc.after, tc.ended, true), "; "); got != tc.want {
+		if got := strings.Join(diffEvents(output.Printer{}, tc.before, tc.after, tc.ended, liveChange), "; "); got != tc.want {
 			t.Errorf("from %+v to %+v: got %q, want %q", tc.before, tc.after, got, tc.want)
 		}
 	}
-	if got := diffEvents(output.Printer{}, free, held(nil, a), nil, false); !regexp.MustCompile("^held by a since 2026-").MatchString(got[0]) {
+	if got := diffEvents(output.Printer{}, free, held(nil, a), nil, initialState); !regexp.MustCompile("^held by a since 2026-").MatchString(got[0]) {
 		t.Errorf("initial state: got %q, want the holder and the time", got)
 	}
 }
