@@ -5,13 +5,14 @@ import (
 	"encoding/json"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 )
 
 type panel struct {
 	Type, Title string
 	Panels      []panel // of a collapsed row
-	Targets     []struct{ Instant, Range bool }
+	Targets     []target
 	Options     struct {
 		ColorMode string
 		Legend    struct{ Calcs []string }
@@ -22,6 +23,11 @@ type panel struct {
 			Thresholds *struct{}
 		}
 	}
+}
+
+type target struct {
+	Expr           string
+	Instant, Range bool
 }
 
 type mapping struct {
@@ -79,5 +85,29 @@ func TestCountsHaveNoDefaultColors(t *testing.T) {
 		if usesDefaults && p.Title != "Leader" { // it shows a name, and "No leader" in red
 			t.Errorf("%q has the default colors: set thresholds, or colorMode to none", p.Title)
 		}
+	}
+}
+
+// If a scrape target has its own label "name", Prometheus renames the lock's to "exported_name".
+func TestPanelsRestoreTheNameOfALock(t *testing.T) {
+	checked := 0
+	for _, p := range readPanels(t) {
+		for _, target := range p.Targets {
+			metrics := strings.Count(target.Expr, "sema_lock_")
+			checked += metrics
+			if strings.Count(target.Expr, `"name", "$1", "exported_name", "(.+)"`) != metrics {
+				t.Errorf("%q would merge all locks under the name of the target: restore the label with label_replace", p.Title)
+			}
+		}
+	}
+	if checked == 0 {
+		t.Error("the dashboard has no panel for the metrics of named locks")
+	}
+}
+
+func TestOverviewShowsLimits(t *testing.T) {
+	showsLimits := func(p panel) bool { return p.Type == "stat" && strings.Contains(p.Targets[0].Expr, "sema_limits{") }
+	if !slices.ContainsFunc(readPanels(t), showsLimits) {
+		t.Error("no panel of the overview would reveal a forgotten limit")
 	}
 }

@@ -475,6 +475,24 @@ tests:
               summary: "sema reports fewer holders of leader than the expected 1. Work may have stopped."
               runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaholdersmissing
 
+  - name: SemaHoldersMissing names the lock if the targets have a label "name" of their own
+    interval: 15s
+    input_series:
+      - {series: 'sema_lock_holders_expected{job="sema", instance="a", name="pod-a", exported_name="scheduler"}', values: 1x20}
+      - {series: 'sema_lock_holders_expected{job="sema", instance="a", name="pod-a", exported_name="shards/"}', values: 2x20}
+      - {series: 'sema_lock_holders_expected{job="sema", instance="b", name="pod-b", exported_name="scheduler"}', values: 1x20}
+      - {series: 'sema_lock_holders_expected{job="sema", instance="b", name="pod-b", exported_name="shards/"}', values: 2x20}
+      - {series: 'sema_lock_holders{job="sema", instance="a", name="pod-a", exported_name="scheduler"}', values: 0x20}
+      - {series: 'sema_lock_holders{job="sema", instance="a", name="pod-a", exported_name="shards/"}', values: 2x20}
+    alert_rule_test:
+      - alertname: SemaHoldersMissing
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {job: sema, name: scheduler, severity: critical}
+            exp_annotations:
+              summary: "sema reports fewer holders of scheduler than the expected 1. Work may have stopped."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaholdersmissing
+
   - name: SemaDeadlock fires after a minute and ignores shorter deadlocks
     interval: 15s
     input_series:
