@@ -250,6 +250,57 @@ func TestLockBlocksItsNameAfterItEnds(t *testing.T) {
 	}
 }
 
+func TestOutageAfterExpiryDoesNotProlongLock(t *testing.T) {
+	n := newNode(t)
+	tokens := map[string]uint64{"early": n.acquire("early", nil), "permit": n.acquire("permit", &sema.Terms{Permits: 2})}
+	n.pass(30 * time.Second)
+	tokens["spanning"] = n.acquire("spanning", nil)
+	n.pass(30 * time.Second) // the first two expire with the last entry before the outage
+	n.outage(10 * time.Minute)
+	const drift = 150 * time.Millisecond // too short for a pause
+	n.pass(drift)
+	n.paused += drift
+	n.apply(fsm.Command{Kind: fsm.Query})
+	n.pass(time.Minute)
+	n.outage(time.Hour)
+	check := func(step string) {
+		t.Helper()
+		blockedUntil := epoch.Add(11*time.Minute + 30*time.Second + drift)
+		during := epoch.Add(5 * time.Minute)
+		got := n.query(sema.HistoryQuery{Since: during}).Records
+		if len(got) != 1 || got[0].Token != tokens["spanning"] || !got[0].BlockedUntil.Equal(blockedUntil) {
+			t.Errorf("%s: got %+v, want only the lock that was valid at the first outage, until %v", step, got, blockedUntil)
+		}
+	}
+	check("not reclaimed")
+	n.Close(true)
+	n.start()
+	check("not reclaimed, after a restart")
+	for name, token := range tokens {
+		n.apply(fsm.Command{Kind: fsm.ForceRelease, Name: name, Token: token})
+	}
+	check("reclaimed")
+	n.Close(false)
+	n.start()
+	check("replayed")
+	n.compact()
+	n.Close(true)
+	n.start()
+	check("read from a file")
+}
+
+// While a node replays its log, the history already has the outages that lie ahead.
+func TestPauseIsDiscountedOnlyOnceTheMachineHasReachedIt(t *testing.T) {
+	const minute = int64(time.Minute)
+	known := pauses{{From: 12 * minute, Length: 5 * minute, Clock: fsm.Time(2 * minute)}}
+	for _, blockedUntil := range []int64{11 * minute, 16 * minute} { // before and after the pause; an earlier one took 10 minutes
+		l := fsm.Lock{Expired: true, Ended: minute, Deadline: fsm.Time(minute), Clock: fsm.Time(2 * minute), BlockedUntil: blockedUntil}
+		if known.discount(&l); l.BlockedUntil != 11*minute {
+			t.Errorf("%v became %v, want 11m", time.Duration(blockedUntil), time.Duration(l.BlockedUntil))
+		}
+	}
+}
+
 func TestBlockedUntilNeverPrecedesTheEnd(t *testing.T) {
 	n := newNode(t)
 	n.pass(2 * time.Hour)

@@ -22,7 +22,8 @@ type Log struct {
 	// wrongClock has the indexes of the entries whose leader had a wrong wall clock, ascending.
 	wrongClock []uint64
 	// paused is the total time by which the wall clock has advanced without cluster time.
-	paused time.Duration
+	paused   time.Duration
+	timeline timeline
 
 	// The remaining fields describe the entry that is being replayed.
 	index    uint64
@@ -40,7 +41,7 @@ type lock struct {
 	ttl, atLeast     time.Duration
 	expiresAt        time.Time
 	deadline, cutoff fsm.Time
-	revoked          bool
+	revoked, expired bool
 }
 
 func (l *lock) endedBy(index uint64) bool { return l.endIndex != 0 && l.endIndex <= index }
@@ -64,6 +65,7 @@ func Replay(journal history.Journal, began time.Time) (*Log, error) {
 		if log.index != 0 {
 			log.paused += max(0, time.Unix(0, machine.Progress().Wall).Sub(log.wall)-time.Duration(machine.Clock()-log.clock))
 		}
+		log.timeline.add(log.clock, machine.Clock(), machine.Progress().Wall)
 		log.index = e.Index
 		log.clock = machine.Clock()
 		log.wall = time.Unix(0, machine.Progress().Wall).UTC()
@@ -154,6 +156,7 @@ func (log *Log) end(token uint64, cause sema.EndCause) {
 	l.removedAt = log.wall
 	held := log.wall.Sub(l.GrantedAt)
 	if l.deadline <= log.clock {
+		l.expired = true
 		cause = sema.EndExpired
 		held = min(held, max(l.expiresAt.Sub(l.GrantedAt), l.atLeast))
 	}
