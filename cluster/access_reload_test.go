@@ -31,8 +31,9 @@ func TestRevocationTakesEffectOrIsReported(t *testing.T) {
 			rejected            float64
 			err                 error // of reading a free lock with the token
 		}{
-			{name: "identity deleted", file: onlyReader + rules, warning: "access file rejected", rejected: 1, err: sema.ErrNotFound},
+			{name: "identity deleted", file: onlyReader + rules, warning: "access file rejected", rejected: 1, err: sema.ErrUnauthenticated},
 			{name: "edit undone", file: original, err: sema.ErrNotFound},
+			{name: "typo", file: onlyReader + "- {name: worker, token: []}\n" + rules, warning: "may still work", rejected: 1, err: sema.ErrNotFound},
 			{name: "wildcard", file: strings.Replace(original, "billing/", "billing/*", 1), warning: "not a wildcard", err: sema.ErrDenied},
 			{name: "list emptied", file: onlyReader + "- {name: worker, tokens: []}\n" + rules, err: sema.ErrUnauthenticated},
 		} {
