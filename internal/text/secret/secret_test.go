@@ -207,3 +207,38 @@ func BenchmarkHide(b *testing.B) {
 		}
 	}
 }
+
+func TestContainsTokenNeedsPrefixAndChecksum(t *testing.T) {
+	for n := range 50 {
+		token := newToken(n)
+		digits := strings.TrimPrefix(token, secret.TokenPrefix)
+		for text, want := range map[string]bool{
+			token:                             true,
+			"jobs/" + token + "/1":            true,
+			"x" + token + "y":                 true,
+			"sema_" + token:                   true,
+			"sema_" + digits[:40] + token:     true,
+			digits:                            false,
+			"a-long-prefix/" + digits:         false,
+			token[:len(token)-1]:              false,
+			"sema_" + digits[1:] + "sema_":    false,
+			strings.Repeat("sema_", 100):      false,
+			"sema_" + strings.ToLower(digits): false,
+		} {
+			if got := secret.ContainsToken(text); got != want {
+				t.Errorf("%q: got %v, want %v", text, got, want)
+			}
+		}
+	}
+}
+
+func BenchmarkContainsToken(b *testing.B) {
+	for _, size := range []int{32, 512} {
+		name := strings.Repeat("orders/s", size/8)
+		b.Run(fmt.Sprint(size), func(b *testing.B) {
+			for b.Loop() {
+				secret.ContainsToken(name)
+			}
+		})
+	}
+}

@@ -34,6 +34,18 @@ func IsToken(text string) bool {
 	return found && isTokenBody(digits)
 }
 
+// ContainsToken reports whether a text contains a complete access token. Unlike [Find], it requires the prefix. The
+// checksum alone would match one of about 2^31 long random names, which a busy cluster can see in a day.
+func ContainsToken(text string) bool {
+	for len(text) >= len(TokenPrefix)+tokenBodyLength {
+		_, text, _ = strings.Cut(text, TokenPrefix)
+		if len(text) >= tokenBodyLength && isTokenBody(text[:tokenBodyLength]) {
+			return true
+		}
+	}
+	return false
+}
+
 // isTokenBody reports whether a text is what follows the prefix of a complete token.
 func isTokenBody(digits string) bool {
 	var raw [tokenBytes + 3]byte // what Decode may write
