@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -97,12 +98,10 @@ func (a *acquisition) heldName() string {
 	return a.Name
 }
 
-// queueOwner returns the owner that the cluster shows while the acquisition waits.
-func (a *acquisition) queueOwner() string {
-	if a.OneOf != nil {
-		return a.Owner + " (pool queue)"
-	}
-	return a.Owner
+// hasOwner reports whether an owner that the cluster shows is that of the acquisition. On the queue of a pool, it has a
+// suffix, except with the clients of 24a90669.
+func (a *acquisition) hasOwner(shown string) bool {
+	return strings.TrimSuffix(shown, " (pool queue)") == a.Owner
 }
 
 // leave makes the block end, now or as soon as it is entered, and does not wait for the result.

@@ -43,7 +43,7 @@ func (a *acquisition) awaitQueued() *acquisition {
 		if closed(a.ended) {
 			a.scene.must(a.endedEarly("wait"))
 		}
-		return slices.Contains(l.Queue, nodes.Waiter{Owner: a.queueOwner()})
+		return slices.ContainsFunc(l.Queue, func(w nodes.Waiter) bool { return a.hasOwner(w.Owner) })
 	})
 	a.update(func(o *observations) { o.queued = protocol.Now() })
 	return a
@@ -83,10 +83,11 @@ func (s *scene) requireQueue(period time.Duration, waiters ...*acquisition) {
 	const interval = 500 * time.Millisecond
 	var want []nodes.Waiter
 	for _, a := range waiters {
-		want = append(want, nodes.Waiter{Owner: a.queueOwner()})
+		want = append(want, nodes.Waiter{Owner: a.Owner})
 	}
+	matches := func(a *acquisition, w nodes.Waiter) bool { return a.hasOwner(w.Owner) }
 	for end := time.Now().Add(period); ; s.sleep(interval) {
-		if got := s.lockState(waiters[0].Name).Queue; !slices.Equal(got, want) {
+		if got := s.lockState(waiters[0].Name).Queue; !slices.EqualFunc(waiters, got, matches) {
 			s.failf("a waiter lost its queue position: the queue is %v, want %v", got, want)
 		}
 		if time.Now().After(end) {
