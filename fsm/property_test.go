@@ -34,6 +34,7 @@ func TestReplicasMatchModel(t *testing.T) {
 			"shrink queue": r.shrinkQueue,
 			"share":        r.share,
 			"share again":  r.share, // twice as often
+			"use clock":    r.useClock,
 			"capture":      r.capture,
 			"restore":      r.restore,
 			"damage":       r.damage,

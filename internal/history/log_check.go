@@ -25,6 +25,7 @@ type logCheck struct {
 	level       int      // the highest feature level of any command
 	inspected   []string // the names that checkState reads, ascending
 	operator    limitLog
+	floor       floorCheck
 	coverage    Coverage
 	queued      map[requester]fsm.Time // when the requester last joined the queue, in cluster time
 	changed     map[string]fsm.Time    // by name: when a non-exclusive semaphore last lost a holder or a waiter
@@ -245,7 +246,7 @@ func grantedBy(f fsm.Effect) uint64 {
 	return f.Granted.Info.Token
 }
 
-// grant checks a new lock against the operators' limits, and adds it.
+// grant checks a new lock against the operators' limits and the floor of tokens, and adds it.
 func (a *logCheck) grant(info sema.Info, deadline fsm.Time, report reporter) {
 	for _, p := range a.partsOf(requester{info.Name, info.Owner}) {
 		a.checkWithinLimit(info.Token, p, report)
@@ -253,6 +254,7 @@ func (a *logCheck) grant(info sema.Info, deadline fsm.Time, report reporter) {
 	if w := a.waiters[requester{info.Name, info.Owner}]; w != nil && w.wasParked {
 		a.coverage.GrantsAfterParking++
 	}
+	a.floor.grant(info, report)
 	a.addHold(info, deadline, report)
 }
 

@@ -120,6 +120,7 @@ func replay(j Journal, l Limits) (*replayedLog, error) {
 			return nil, fmt.Errorf("journal entry %d halts the state machine: %w", e.Index, machine.Err())
 		}
 		replayed.logCheck.advance(machine.Clock())
+		replayed.floor.advance(e, machine)
 		for i, r := range results {
 			replayed.addRequest(e.Batch.Commands[i])
 			replayed.addCommand(e, e.Batch.Commands[i], r)
