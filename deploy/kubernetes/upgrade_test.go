@@ -9,8 +9,8 @@ import (
 // previousRelease is the release from which a rolling upgrade must work.
 const previousRelease = "24a90669"
 
-// TestUpgradeFromRelease upgrades an installation of the previous release in place, and rolls its image back, while
-// clients hold locks.
+// TestUpgradeFromRelease upgrades an installation of the previous release in place while clients hold locks: first its
+// manifests, and then its image. The higher feature level then rules out a rollback.
 func TestUpgradeFromRelease(t *testing.T) {
 	h := newHost(t)
 	h.Publish("v1.0.1")
@@ -27,16 +27,10 @@ func TestUpgradeFromRelease(t *testing.T) {
 	h.Run("mv overlay.yaml " + overlay)
 	h.wantUpgradeRefused("from 5 pods to 3")
 	h.Edit(overlay, "images:\n", "replicas:\n  - name: semanode\n    count: 5\nimages:\n")
-	h.Edit(overlay, "previous", "v1.0.1")
 	h.upgrade()
-	h.wantPods(5, "v1.0.1")
-	h.done("upgraded")
-
+	h.wantPods(5, "previous")
 	h.scaleDown()
-	h.Edit(overlay, "v1.0.1", "previous")
-	h.upgrade()
-	h.wantPods(3, "previous")
-	h.done("rolled back to the previous image, with the new manifests")
+	h.done("the previous image runs with the new manifests")
 
 	h.Quarantine("semanode-1")
 	h.Edit(overlay, "previous", "v1.0.1")
@@ -45,6 +39,10 @@ func TestUpgradeFromRelease(t *testing.T) {
 	h.Ready()
 	h.wantPods(3, "previous")
 	h.done("quarantined pod of the previous release recovered")
+
+	h.upgrade()
+	h.wantPods(3, "v1.0.1")
+	h.done("upgraded")
 
 	clients.AwaitProgress()
 	clients.Stop()
