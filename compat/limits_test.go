@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// The feature levels of a cluster of the previous release, before and after its first limit.
+// The feature levels of a cluster of 24a90669, before and after its first limit.
 const (
 	levelWithoutLimits = 6
 	levelWithLimits    = 7
