@@ -41,6 +41,7 @@ func wantRejected(t *testing.T, what string, err, want error) {
 func firstAttempt() sema.Attempt { return sema.Attempt{Client: session.NewClientID(), Seq: 1} }
 
 func TestAcquireRejectsAccessTokenOnEveryProtocol(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startWithAccessControl(t, 3, nil)
 		acquire(t, h.leader(), "a/busy", "holder", time.Hour)
