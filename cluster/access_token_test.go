@@ -34,7 +34,7 @@ func wantRejected(t *testing.T, what string, err, want error) {
 	t.Helper()
 	invalid, _ := errors.AsType[*sema.InvalidError](err)
 	if !errors.Is(err, want) || leaksToken(fmt.Sprintf("%v %#v", err, invalid)) {
-		t.Errorf("%s: got %v with the details %#v, want %v without the token", what, err, invalid, want)
+		t.Fatalf("%s: got %v with the details %#v, want %v without the token", what, err, invalid, want)
 	}
 }
 

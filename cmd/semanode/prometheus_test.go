@@ -263,7 +263,7 @@ func (p *prometheusServer) checkDashboard(t *testing.T) {
 		for _, target := range panel.Targets {
 			queries++
 			expr := strings.NewReplacer(fill...).Replace(target.Expr)
-			if strings.Contains(expr, "$") {
+			if strings.Contains(strings.ReplaceAll(expr, `"$1"`, ""), "$") { // $1 is a group of label_replace
 				t.Errorf("%q uses an undefined variable: %s", panel.Title, expr)
 			}
 			testutil.Until(t, fmt.Sprintf("%q has data: %s", panel.Title, expr), func() bool {
