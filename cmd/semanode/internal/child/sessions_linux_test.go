@@ -27,22 +27,22 @@ func TestReusedSessionIDIsDropped(t *testing.T) {
 		t.Fatal(err)
 	}
 	leader, _ := readProcess(cmd.Process.Pid)
-	search := func(w wrappedSessions) int {
+	search := func(w jobSessions) int {
 		table := readProcessTable(0)
 		return len(w.search(&table, func(t processTable) []process { return t.families(w.contains) }))
 	}
-	current := wrappedSessions{leader.pid: {newest: leader.began}}
+	current := jobSessions{leader.pid: {newest: leader.began}}
 	if n := search(current); n != 2 {
 		t.Errorf("found %d processes of the recorded session, want 2", n)
 	}
-	if n := search(wrappedSessions{leader.pid: {newest: leader.began - 1}}); n != 0 {
+	if n := search(jobSessions{leader.pid: {newest: leader.began - 1}}); n != 0 {
 		t.Errorf("found %d processes of a session with a newer leader, want none", n)
 	}
 
 	leader.send(syscall.SIGKILL)
 	reapOne(leader.pid)
-	stale := wrappedSessions{leader.pid: {newest: leader.began - 1}}
-	for want, w := range []wrappedSessions{stale, current} {
+	stale := jobSessions{leader.pid: {newest: leader.began - 1}}
+	for want, w := range []jobSessions{stale, current} {
 		if w.dropStale(readProcessTable(0)); search(w) != want {
 			t.Errorf("without the leader, the record %v does not yield %d processes", w, want)
 		}
