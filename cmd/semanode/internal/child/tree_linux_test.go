@@ -122,7 +122,7 @@ func startProgram(t *testing.T, script string) (tree *Tree, pids []int) {
 		command, _ := readProcess(tree.cmd.Process.Pid)
 		return command.name == "sleep"
 	})
-	if isShell(tree.cmd.Process.Pid) {
+	if isShell(process{pid: tree.cmd.Process.Pid}.program()) {
 		t.Skip("sleep is part of the shell's executable")
 	}
 	return tree, pids
