@@ -21,7 +21,7 @@ from databases.drivers import django_database
 from databases.harness import MYSQL, POSTGRES, SQLITE, Database
 from databases.models import django_model
 from nodes import Nodes
-from support import PATIENCE, Network, cut, held_elsewhere, no_fault, wait_until
+from support import PATIENCE, Network, cut, eventually, held_elsewhere, no_fault, wait_until
 
 from semanode import (
     Client,
@@ -42,6 +42,7 @@ from semanode.testing import FakeCluster
 
 pytest.importorskip("django")
 
+from asgiref.sync import sync_to_async
 from django import db
 from django.core.handlers.base import BaseHandler
 from django.db import connections, transaction
@@ -686,6 +687,62 @@ def test_other_client_and_event_loop_do_not_wait_for_their_own_thread(fake: Fake
         with pytest.raises(SelfDeadlock):
             asyncio.run(take_async())
         run_block(FakeCluster().client().lock("a"))  # the same name in another cluster
+
+
+# Threads that a block has abandoned.
+
+
+@pytest.mark.parametrize("first_to_end", ["thread", "transaction"])
+def test_lock_is_kept_for_both_a_transaction_and_an_abandoned_thread(
+    client: Client, database: Database, monkeypatch: pytest.MonkeyPatch, first_to_end: str
+) -> None:
+    monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")  # otherwise a task cannot have a transaction
+    started, finish = threading.Event(), threading.Event()
+
+    def step() -> None:
+        started.set()
+        finish.wait(PATIENCE)
+
+    def end_thread(executor: ThreadPoolExecutor) -> None:
+        finish.set()
+        executor.shutdown()
+
+    async def work(executor: ThreadPoolExecutor) -> None:
+        with django_database(database), atomic():
+            async with client.lock("a"):
+                await asyncio.wait([asyncio.get_running_loop().run_in_executor(executor, step)], timeout=0.01)
+            assert started.wait(PATIENCE)
+            if first_to_end == "thread":
+                end_thread(executor)
+            assert not is_free(client)
+        assert is_free(client) == (first_to_end == "thread")
+        end_thread(executor)
+        await client.wait_until_free("a", wait=PATIENCE)
+
+    asyncio.run(work(ThreadPoolExecutor(1)))
+
+
+def test_lock_of_a_cancelled_view_outlasts_the_transaction_of_its_thread(client: Client, database: Database) -> None:
+    has_written, may_commit = threading.Event(), threading.Event()
+
+    def write() -> None:
+        with django_database(database), atomic():
+            run_block(client.lock("b"), deposit)
+            has_written.set()
+            may_commit.wait(PATIENCE)
+
+    async def view() -> None:
+        async with client.lock("a"):
+            task = asyncio.create_task(sync_to_async(write)())
+            await eventually(has_written.is_set, "the thread has written")
+            task.cancel()
+        assert not is_free(client, "a") and not is_free(client, "b")
+        may_commit.set()
+        await client.wait_until_free("a", wait=PATIENCE)
+        assert is_free(client, "b")
+
+    asyncio.run(view())
+    assert database.balances() == [1, 0]
 
 
 # Waits.
