@@ -41,7 +41,10 @@ def _blank(kind: type[SemaError]) -> SemaError:
 
 
 class LockHeld(SemaError):
-    """Another holder had the lock for the whole wait."""
+    """Another holder had the lock for the whole wait, or an operator has throttled or paused it.
+
+    The message names such a limit and who set it.
+    """
 
     def __init__(
         self,

@@ -27,7 +27,7 @@ export class SemaError extends Error {
   }
 }
 
-/** The lock was held by another caller for the whole wait. */
+/** The lock was busy for the whole wait. If an operator has throttled or paused it, the message names the limit. */
 export class LockHeldError extends SemaError {
   /** The current holder. It is absent if the caller lacks the permission to read it. */
   declare readonly holder?: Holder;
