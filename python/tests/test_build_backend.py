@@ -41,7 +41,7 @@ def run(tmp_path: Path) -> Run:
     return run
 
 
-def test_pip_installs_editable_and_from_sdist(run: Run, tmp_path: Path) -> None:
+def test_pip_installs_editable_and_from_sdist(run: Run, tmp_path: Path, semanode: Path) -> None:
     venv.create(tmp_path / "venv")
     python = tmp_path / "venv/bin/python"
     pip = (sys.executable, "-m", "pip", "--python", python)  # faster than installing pip into the venv
@@ -56,6 +56,10 @@ def test_pip_installs_editable_and_from_sdist(run: Run, tmp_path: Path) -> None:
     installed = Path(run(*where).strip())
     assert installed.is_relative_to(tmp_path)
     assert installed.with_name("py.typed").exists()
+    use_node = (
+        "import sys, semanode.testing as t; print(t.TestNode(executable=sys.argv[1]).client().get('a').result().free)"
+    )
+    assert run(python, "-c", use_node, semanode).strip() == "True"
     for module in ("apps", "models", "migrations/__init__", "migrations/0001_initial"):
         assert (installed.parent / f"django/{module}.py").exists()
 
