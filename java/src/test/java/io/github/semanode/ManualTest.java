@@ -111,6 +111,7 @@ final class ManualTest {
                 "class Jobs",
                 "class Leadership",
                 "Mono<T> withLock",
+                "static int runLocked",
                 "static void deposit",
                 "static void addInterest");
         assertThat(declarations)
@@ -130,6 +131,34 @@ final class ManualTest {
         return manual.examples().stream()
                 .filter(Manual.Example::isStatements)
                 .map(example -> dynamicTest(example.code().lines().findFirst().orElseThrow(), () -> run(example)));
+    }
+
+    @Test
+    void childProcessReturnsItsExitCode() throws Exception {
+        assertThat(runLocked(LocalCluster.uniqueName(), "sh", "-c", "exit 3")).isEqualTo(3);
+    }
+
+    @Test
+    void revocationStopsTheChildProcess(@TempDir Path dir) throws Exception {
+        String name = LocalCluster.uniqueName();
+        Path pidFile = dir.resolve("pid");
+        String script = "echo $$ > \"$0.new\" && mv \"$0.new\" \"$0\" && exec sleep 120";
+        Future<?> block = start(() -> runLocked(name, "sh", "-c", script, pidFile.toString()));
+        Await.until("the child runs", () -> Files.exists(pidFile));
+        long pid = Long.parseLong(Files.readString(pidFile).strip());
+        ProcessHandle child = ProcessHandle.of(pid).orElseThrow();
+
+        LocalCluster.shared().cli("revoke", name, "--grace", "1m");
+        assertThatThrownBy(() -> block.get(60, SECONDS)).cause().cause().isInstanceOf(LockRevokedException.class);
+        assertThat(child.isAlive()).isFalse();
+    }
+
+    private static Object runLocked(String name, String... command) throws Exception {
+        Class<?> example = manual.load(manual.find("static int runLocked"));
+        try (Sema sema = Manual.builder().build()) {
+            NamedLock lock = sema.lock(name).ttl(Duration.ofSeconds(9));
+            return call(example, null, "runLocked", lock, new ProcessBuilder(command));
+        }
     }
 
     @Test
