@@ -35,11 +35,15 @@ func (n *Node) checkAccessRequired() error {
 		return err
 	}
 	endedOnPurpose := stored == accessRequiredUnlessInsecure && n.cfg.Insecure
-	if stored == accessOptional || endedOnPurpose || n.cfg.GRPCAddr == "" {
+	switch {
+	case stored == accessOptional, n.cfg.GRPCAddr == "":
 		return nil
+	case endedOnPurpose:
+		n.log.Warn("access control has ended, because this node now has --insecure (Config.Insecure) and no access file")
+		return n.store.SetUint64(accessRequiredKey, accessOptional)
 	}
 	return member.Invalid("access-file", "", accessFileFlag+", because this node had one, and its clients would now have full access; "+
-		`to end access control, first run the node with "required: false" in the file`)
+		`to end access control, first run the node with the file, after adding "required: false" to it`)
 }
 
 func (n *Node) storedAccessRequired() (uint64, error) {

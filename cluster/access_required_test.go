@@ -69,6 +69,20 @@ func TestNodeRefusesToStartWithoutItsAccessFile(t *testing.T) {
 	}
 }
 
+func TestEndOfAccessControlIsLoggedAndRecorded(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		file := writeAccessFile(t, requiredAccess)
+		h := startHarness(t, 1, func(c *cluster.Config) { c.AccessFile = file })
+		h.restartWith("n1", func(c *cluster.Config) {
+			c.AccessFile = ""
+			c.Insecure = true
+		})
+		h.awaitLog("access control has ended")
+		h.restartWith("n1", func(c *cluster.Config) { c.Insecure = false })
+		acquire(t, h.client(), "open", "anyone", time.Minute)
+	})
+}
+
 func wantAccessFileRequired(t *testing.T, cfg cluster.Config) {
 	t.Helper()
 	node, err := cluster.Open(testContext(t), cfg)
