@@ -1,59 +1,89 @@
-"""Finds the tasks that wait for a job in an executor, through asyncio's call graph."""
+"""Finds out whether a block has abandoned its wait for a job in an executor.
+
+asyncio's call graph has only the waits that are in progress. `gather`, `wait` and `shield` can stop waiting for an
+unfinished future, so this module wraps the function with which they remove a waiter from the graph.
+"""
 
 import asyncio
 from typing import Any
+from weakref import WeakKeyDictionary, WeakSet
 
-Tasks = set[asyncio.Task[Any]]
+from semanode._blocks import _caller
+
+Future = asyncio.Future[Any]
+Task = asyncio.Task[Any]
+
+_former_waiters: WeakKeyDictionary[Future, WeakSet[Task]] = WeakKeyDictionary()
+"""For a future, the tasks under a lock that stopped waiting before it was done."""
 
 
-class JobWait:
-    """The future that `run_in_executor` has just returned, and the tasks that await it.
+def observe() -> None:
+    """Record the waits that end early, in all event loops."""
+    vars(asyncio.futures)["future_discard_from_awaited_by"] = _discard_waiter
 
-    asyncio forgets a waiter as soon as it stops waiting, which is before its block ends. The waiters are therefore
-    recorded when the job begins. A task that joins them later is noticed only if it cancels the wait.
+
+def _discard_waiter(future: Future, waiter: Task | None, /) -> None:
+    if waiter is None:
+        return
+    asyncio.future_discard_from_awaited_by(future, waiter)  # the package still exports the original
+    if _is_pending(future) and _caller.in_context():
+        _record(future, waiter)
+
+
+def _is_pending(future: object) -> bool:
+    return isinstance(future, asyncio.Future) and not future.done()
+
+
+def _record(future: Future, waiter: Task) -> None:
+    if future not in _former_waiters:
+        _former_waiters[future] = WeakSet()
+    if waiter in _former_waiters[future]:
+        return
+    _former_waiters[future].add(waiter)
+    for child in getattr(future, "_children", ()):  # the graph does not link a `gather` to its arguments
+        if _is_pending(child):
+            _record(child, waiter)
+
+
+def was_abandoned(wait: Future, holder: Task, *, was_interrupted: bool) -> bool:
+    """Report whether the block of `holder`, which is ending, has awaited a future or cancelled the wait for it.
+
+    A wait also counts if its task has ended, because asyncio does not record whether the block has awaited that task.
+    A task that still runs in the background, or in a `TaskGroup` around the block, remains responsible for its waits.
     """
-
-    def __init__(self, future: asyncio.Future[Any], loop: asyncio.AbstractEventLoop) -> None:
-        self._future = future
-        self._starter = asyncio.current_task(loop)
-        # A `gather` whose other task has just failed forgets its waiter before the next iteration of the loop.
-        self._waiters_of_starter = _waiters(self._starter) if self._starter else set()
-        self._first_waiters: Tasks = set()
-        loop.call_soon(self._record_waiters)  # the starter can await the future only after this call
-
-    def _record_waiters(self) -> None:
-        self._first_waiters = _waiters(self._future)
-
-    def is_awaited_by(self, task: asyncio.Task[Any]) -> bool:
-        """Report whether a task awaits the job now. A task counts as awaiting all tasks of its open `TaskGroup`."""
-        return task in _waiters(self._future)
-
-    def was_awaited_by(self, task: asyncio.Task[Any]) -> bool:
-        """Report whether a task has awaited the job from its start, directly or through other tasks."""
-        waiters = self._first_waiters | _waiters(self._future)
-        if self._starter in waiters:  # otherwise the starter has left the job in the background
-            waiters |= self._waiters_of_starter
-        return task in waiters
-
-    def was_cancelled(self, observer: asyncio.Task[Any]) -> bool:
-        """Report whether the wait was cancelled. `observer` is running, so its own cancellations do not count."""
-        if self._future.cancelled():
-            return True
-        # asgiref shields the future, and cancels it only when the cancelled task runs again.
-        return any(task.cancelling() for task in _waiters(self._future) - {observer})
-
-
-def _waiters(future: asyncio.Future[Any]) -> Tasks:
-    """Return the tasks that wait for a future now, directly or through other tasks."""
-    try:
-        graph = asyncio.capture_call_graph(future, limit=0)
-    except RecursionError:  # tasks wait for each other in a cycle, so assume that any task may be a waiter
-        return asyncio.all_tasks(future.get_loop())
-    tasks: Tasks = set()
-    pending = list(graph.awaited_by) if graph else []
+    if wait.cancelled():
+        return True
+    seen: set[Future] = {holder}  # the tasks that await the holder are outside the block
+    pending = [wait]
     while pending:
-        waiter = pending.pop()
-        pending += waiter.awaited_by
-        if isinstance(waiter.future, asyncio.Task):
-            tasks.add(waiter.future)
-    return tasks
+        future = pending.pop()
+        waiters = _current_waiters(future)
+        former = set(_former_waiters.get(future, ()))
+        all_former_have_ended = future in _former_waiters and all(task.done() for task in former)
+        if holder in former or all_former_have_ended:
+            return True
+
+        # `as_completed`, and a `shield` inside another wait, remove their waiter only when the future is done.
+        has_stopped = any(task.done() for task in waiters) or (was_interrupted and holder in waiters)
+        if has_stopped and not _is_in_task_group(future):
+            return True
+
+        tasks = (waiters | former) - seen
+        if any(task.cancelling() for task in tasks):  # asgiref cancels the future only when its task runs again
+            return True
+        seen |= tasks
+        pending += tasks
+    return False
+
+
+def _current_waiters(future: Future) -> set[Task]:
+    """Return the direct waiters. `asyncio.capture_call_graph` follows every path, which can take exponential time."""
+    waiters = getattr(future, "_asyncio_awaited_by", None) or ()
+    return {waiter for waiter in waiters if isinstance(waiter, asyncio.Task)}
+
+
+def _is_in_task_group(future: Future) -> bool:
+    """Report whether a `TaskGroup` of asyncio or anyio has the task. The graph shows the group's host as a waiter."""
+    callbacks = getattr(future, "_callbacks", None) or ()
+    names = (getattr(callback, "__qualname__", "") for callback, _ in callbacks)
+    return any(name.startswith("TaskGroup.") for name in names)
