@@ -26,7 +26,7 @@ func TestFailpointsDifferFromModel(t *testing.T) {
 				r := &fatalRecorder{TB: t, done: make(chan struct{})}
 				go func() {
 					defer close(r.done)
-					compareWithModel(r, seed)
+					compareWithModel(newWorkload(r, seed, 1<<20))
 				}()
 				if <-r.done; r.message != "" {
 					t.Logf("seed %d: %.100s", seed, r.message)
