@@ -289,6 +289,24 @@ func TestOutageAfterExpiryDoesNotProlongLock(t *testing.T) {
 	check("read from a file")
 }
 
+// The record of such a lock has the same cause as that of one that was released during its minimum hold time.
+func TestOutageDoesNotProlongRevokedLockTwice(t *testing.T) {
+	n := newNode(t)
+	token := n.acquire("job", nil)
+	n.apply(fsm.Command{Kind: fsm.Revoke, Name: "job", Token: token})
+	for range 2 {
+		n.pass(20 * time.Second)
+		n.outage(time.Minute)
+	}
+	n.pass(20 * time.Second)
+	n.release("job", n.acquire("job", nil)) // reclaims the expired lock
+	n.outage(time.Hour)
+	got := n.query(sema.HistoryQuery{Token: token}).Records
+	if want := epoch.Add(3 * time.Minute); len(got) != 1 || got[0].End != sema.EndRevoked || !got[0].BlockedUntil.Equal(want) {
+		t.Errorf("got %+v, want a revoked lock that is blocked until %v", got, want)
+	}
+}
+
 // While a node replays its log, the history already has the outages that lie ahead.
 func TestPauseIsDiscountedOnlyOnceTheMachineHasReachedIt(t *testing.T) {
 	const minute = int64(time.Minute)
