@@ -59,7 +59,7 @@ func (w nodeWatch) expectRejection(t *testing.T) {
 }
 
 // The leader and one follower are in contact, but the three other nodes could have elected another leader.
-func TestWatchBeginsOnlyAfterACommit(t *testing.T) {
+func TestWatchBeginsOnlyAfterAQuorum(t *testing.T) {
 	for _, role := range []string{"leader", "follower"} {
 		runSimulated(t, role, func(t *testing.T) {
 			h := startHarness(t, 5, nil)
@@ -76,32 +76,6 @@ func TestWatchBeginsOnlyAfterACommit(t *testing.T) {
 			startNodeWatch(t, nodes[role]).expectRejection(t)
 		})
 	}
-}
-
-// The first watch waits for the follower's disk. The others must not share its read, which precedes their arrival.
-func TestWatchesShareOnlyTheNextCatchUp(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		h := startHarness(t, 3, nil)
-		leader := h.leader()
-		follower := h.follower()
-		startSyncedWatch(t, follower)
-		before := leader.LastIndex()
-
-		resume := h.disks[follower.ID()].stall()
-		watches := []nodeWatch{startNodeWatch(t, follower)}
-		time.Sleep(20 * time.Millisecond)
-		for range 100 {
-			watches = append(watches, startNodeWatch(t, follower))
-		}
-		time.Sleep(20 * time.Millisecond)
-		resume()
-		for _, w := range watches {
-			testutil.Receive(t, "the first state of a watch", w.synced)
-		}
-		if entries, err := leader.CommandEntries(before); err != nil || entries != 2 {
-			t.Errorf("got %d log entries and error %v, want 2", entries, err)
-		}
-	})
 }
 
 // A packetFilter stalls each connection to one address at its first write above a size.

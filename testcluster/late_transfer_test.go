@@ -20,7 +20,8 @@ import (
 // can also deliver them to that node alone, and send that node a request to take over.
 type divertingTransport struct {
 	fullTransport
-	diverts atomic.Bool
+	diverts   atomic.Bool
+	pipelines bool // allows pipelines, whose entries are not copied
 
 	mu     sync.Mutex
 	nodeID string
@@ -28,7 +29,10 @@ type divertingTransport struct {
 	header raft.RPCHeader // of the leader's requests
 }
 
-func (t *divertingTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+func (t *divertingTransport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddress) (raft.AppendPipeline, error) {
+	if t.pipelines {
+		return t.fullTransport.AppendEntriesPipeline(id, addr)
+	}
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 

@@ -18,7 +18,7 @@ const (
 	Wait                       // an acquire that waits in the queue
 	Touch                      // renews the lock Op.Token
 	Release                    // releases the lock Op.Token or, if that is zero, any lock that the client has requested on the name
-	Get                        // reads the holder through the log
+	Get                        // reads the holder, linearizably
 	Stale                      // reads the holder from a node's local state, which may be out of date
 	Force                      // force-releases the lock Op.Token
 	Revoke                     // revokes the lock Op.Token

@@ -46,12 +46,13 @@ func (s *Server) Ready(ctx context.Context) error {
 	return nil
 }
 
-// probe reads a name, which tests the credentials, the quorum and the feature level. If the access file limits
-// the gateway to other names, probe only checks that the cluster has a leader.
+// probe reads a name, which tests the credentials, the quorum and the feature level. As a retry, it goes through the log, and
+// so tests the disks too. If the access file limits the gateway to other names, probe only checks that the cluster
+// has a leader.
 func (s *Server) probe(ctx context.Context) error {
 	attempt := s.keyspace.BeginAttempt()
 	defer attempt.End()
-	_, err := s.config.Backend.Swap(ctx, wire.SwapRequest{Steps: []wire.SwapStep{{Name: probeName}}, Attempt: attempt.Attempt})
+	_, err := s.config.Backend.Swap(ctx, wire.SwapRequest{Steps: []wire.SwapStep{{Name: probeName}}, Attempt: attempt.Attempt, Retry: true})
 	if !errors.Is(err, sema.ErrDenied) {
 		return err
 	}

@@ -214,6 +214,17 @@ func TestReady(t *testing.T) {
 	})
 }
 
+// The leader serves any other read without its disks, and the gateway would stay ready while no write can succeed.
+func TestReadinessProbeGoesThroughTheLog(t *testing.T) {
+	run(t, Config{}, func(t *testing.T, g *gateway) {
+		var probe wire.SwapRequest
+		g.cluster.setIntercept(func(req wire.SwapRequest) error { probe = req; return nil })
+		if err := g.Ready(t.Context()); err != nil || !probe.Retry {
+			t.Errorf("Ready returned %v after the swap %+v, want a retry", err, probe)
+		}
+	})
+}
+
 func TestMetrics(t *testing.T) {
 	registry := prometheus.NewPedanticRegistry()
 	run(t, Config{Metrics: registry}, func(t *testing.T, g *gateway) {

@@ -50,7 +50,7 @@ export class Reads {
     return await this.#request("/v1/get", fields, "holders", options);
   }
 
-  /** Reads the contacted node's own state, which costs no log entry but may be out of date. */
+  /** Reads the contacted node's own state, which needs no leader but may be out of date. */
   getStale(name: string, options: Abortable): Promise<LockState> {
     return this.#request("/v1/get", { name, stale: true }, "holders", options);
   }

@@ -41,8 +41,8 @@ for (const mayRead of [true, false]) {
   ]) {
     const waiter = mayRead ? "a waiter" : "a waiter that may not read";
     // A probe is a stale get, and has no name once one was denied.
-    // Motivation: an idle waiter would write to the Raft log or the audit log every second.
-    // Without `Sema-Leader`, a probe goes through the log.
+    // Motivation: an idle waiter would involve a quorum or write to the audit log every second.
+    // Without `Sema-Leader`, a probe needs a quorum.
     // Motivation: without that header, a node shows in no other way that it has no leader.
     generated(`${waiter} probes without a write, and leaves a node that ${fault}`, 4, async () => {
       const first = await busyNode(mayRead);

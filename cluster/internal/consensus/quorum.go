@@ -31,12 +31,17 @@ func (f *followerAcks) isQuorum(term, index uint64) bool {
 	if term != f.term || failpoint.On(failpoint.SickLeader) {
 		return false
 	}
+	return isMajority(f.members, func(id raft.ServerID) bool { return f.last[id] >= index })
+}
+
+// isMajority reports whether a majority of the voters among members satisfies counts.
+func isMajority(members []raft.Server, counts func(raft.ServerID) bool) bool {
 	voters := 0
 	have := 0
-	for _, s := range f.members {
+	for _, s := range members {
 		if s.Suffrage == raft.Voter {
 			voters++
-			if f.last[s.ID] >= index {
+			if counts(s.ID) {
 				have++
 			}
 		}

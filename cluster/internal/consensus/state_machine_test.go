@@ -24,7 +24,7 @@ func TestHasAppliedWaitsForQueuedCommands(t *testing.T) {
 		f.append(2, 1, 1, 3, 3) // entry 1 is the membership, and the others are commands
 		synctest.Wait()
 		gated := gatedMachine{pass: make(chan struct{})}
-		r := &Raft{Raft: f.raft, log: f.log, machine: &machine{ConfigurationStore: gated}}
+		r := &Raft{Raft: f.raft, log: f.log, machine: &machine{onCommit: func() {}, ConfigurationStore: gated}}
 		expectApplied := func(last uint64) {
 			t.Helper()
 			synctest.Wait()

@@ -114,12 +114,12 @@ export class Prober {
       if (node.leader === "none") return "no leader";
       if (node.leader) return "works";
     }
-    // Without the header, only a request that goes through the log shows that there is a leader.
-    const responded = await this.#responds(node, this.#loggedProbe(name), deadline, scope);
+    // Without the header, only a request that needs a quorum shows that there is a leader.
+    const responded = await this.#responds(node, this.#quorumProbe(name), deadline, scope);
     return responded ? "works" : "no response";
   }
 
-  #loggedProbe(name: string): Probe {
+  #quorumProbe(name: string): Probe {
     if (this.#mayRead) return { method: "GET", path: "/v1/get", fields: { name } };
     // A waiter without the permission to read may still renew.
     return { method: "POST", path: "/v1/touch", fields: { name, token: UNUSED_TOKEN } };

@@ -79,7 +79,7 @@ final class WorkerGroup {
             share = Set.of();
         }
         Loop loop = latest.session().loop();
-        // A linearizable read costs a log entry, so a stale one detects most changes. That is only a hint: a node that
+        // A linearizable read involves a quorum, so a stale one detects most changes. That is only a hint: a node that
         // lags can delay a change by one TTL, but cannot cause one.
         boolean hasRecentRead = !workers.isEmpty() && loop.now() - readAt < options.ttl();
         if (hasRecentRead && readWorkers(/* stale= */ true).equals(workers)) {
