@@ -5,6 +5,7 @@ package main
 import (
 	"io"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -50,6 +51,59 @@ func TestReplaceLatencyKeepsOtherResults(t *testing.T) {
 	page, err := got.Document(document, "figures")
 	if err != nil || !strings.Contains(string(page), "an earlier run") {
 		t.Errorf("the page does not mention the earlier run; error: %v", err)
+	}
+}
+
+// The measurement fails if a read returns the wrong locks or bypasses a delay, or if the watcher misses an acquire.
+func TestReadsMeasureBothSystems(t *testing.T) {
+	o, err := parse(briefly(t, t.TempDir(), "-only sema,etcd -cases reads -latency-for 250ms"), io.Discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	loads := []report.ReadLoad{
+		{Kind: report.Get, Locks: 1, Rate: 40, Cycles: 40},
+		{Kind: report.List, Locks: 150, Rate: 40}, // more than the default page size
+		{Kind: report.Watch, Rate: 40},
+	}
+	o.readEnvironments = []report.Environment{{RoundTrip: 10 * time.Millisecond, Sync: 4 * time.Millisecond, ReadLoads: loads}}
+	data, err := measure(t.Context(), o, t.Output())
+	if err != nil || len(data.Failures) > 0 {
+		t.Fatal(err, data.Failures)
+	}
+	if len(data.Absent) > 0 {
+		t.Skip(data.Absent)
+	}
+	runs := data.Reads.Environments[0].Reads
+	if len(runs) != 2*len(loads) || slices.ContainsFunc(runs, func(r report.ReadRun) bool { return r.Samples != 10 }) {
+		t.Errorf("got %+v; want 10 samples of each system for each load", runs)
+	}
+}
+
+func TestReplaceReadsKeepsOtherResults(t *testing.T) {
+	want, err := read(publishedPage)
+	if err != nil {
+		t.Fatal(err)
+	}
+	list := report.ReadLoad{Kind: report.List, Locks: 1000, Rate: 20}
+	reads := report.Latency{Day: "2031-01-02", Peers: []report.About{{Name: report.Ours}, {Name: "etcd"}},
+		Environments: []report.Environment{{ReadLoads: []report.ReadLoad{list}, Reads: []report.ReadRun{
+			{ReadLoad: list, Column: report.Ours, P50Ms: 3, P99Ms: 5},
+			{ReadLoad: list, Column: "etcd", P50Ms: 4, P99Ms: 6},
+		}}}}
+	want.Reads = new(reads)
+	want.Reads.Separate = true
+	got, err := replaceLatency(publishedPage, report.Data{Day: "2031-01-02", Reads: &reads})
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Fatalf("want only the reads case to change; error: %v", err)
+	}
+	page, err := got.Document(document, "figures")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range []string{"on 2031-01-02", "| list of 1,000 locks | 20 | Sema | 3", "0.750×"} {
+		if !strings.Contains(string(page), text) {
+			t.Errorf("the page lacks %q", text)
+		}
 	}
 }
 

@@ -65,7 +65,10 @@ func measure(ctx context.Context, o options, log io.Writer) (_ report.Data, err 
 	if b.data.Before, err = host.MeasureSync(dir); err != nil {
 		return report.Data{}, err
 	}
-	if err := b.latencies(ctx); err != nil {
+	if b.data.Latency, err = b.latencies(ctx, b.environments); err != nil {
+		return report.Data{}, err
+	}
+	if b.data.Reads, err = b.latencies(ctx, b.readEnvironments); err != nil {
 		return report.Data{}, err
 	}
 	if err := b.rounds(ctx); err != nil {

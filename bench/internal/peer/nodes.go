@@ -84,6 +84,8 @@ type Cluster interface {
 	Node(i int) *Node
 	// Probe returns a new client for measuring outages.
 	Probe(ctx context.Context) (Probe, error)
+	// Reader returns a new client of one node.
+	Reader(node int) (Reader, error)
 }
 
 // Probe is a client that detects when a cluster is available again.

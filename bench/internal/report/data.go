@@ -32,6 +32,7 @@ type Data struct {
 	Outages   []Outage   `json:"outages,omitempty"`
 
 	Latency  *Latency      `json:"latency,omitempty"`
+	Reads    *Latency      `json:"reads,omitempty"`
 	Idle     []IdleUsage   `json:"idle,omitempty"`
 	Rolling  *RollingKills `json:"rolling,omitempty"`
 	Capacity *JavaCapacity `json:"javaCapacity,omitempty"`

@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema/bench/internal/stat"
 )
 
-// Latency holds the results with a slow sync and a delayed network. They can be replaced without
+// Latency holds the results of a case with a slow sync and a delayed network. They can be replaced without
 // the other results, so they have their own date, machine and versions.
 type Latency struct {
 	Day          string        `json:"day"`
@@ -19,14 +19,14 @@ type Latency struct {
 	Settings     Settings      `json:"settings"`
 	Peers        []About       `json:"peers"`
 	Environments []Environment `json:"environments"`
-	Separate     bool          `json:"separate,omitempty"` // the other results are from an earlier run
+	Separate     bool          `json:"separate,omitempty"` // the other results are from another run
 }
 
 // Environment is a combination of delays, with its results.
 type Environment struct {
 	RoundTrip time.Duration `json:"roundTrip"`
 	Sync      time.Duration `json:"sync"`
-	Rates     []int         `json:"rates"` // cycles per second
+	Rates     []int         `json:"rates,omitempty"` // cycles per second
 
 	// If SyncSigma is not 0, sync times are log-normal with this parameter, and Sync is their median.
 	SyncSigma float64 `json:"syncSigma,omitempty"`
@@ -34,6 +34,8 @@ type Environment struct {
 	Contenders int `json:"contenders,omitempty"`
 	// Work lists how long they hold the lock, for one measurement each.
 	Work []time.Duration `json:"work,omitempty"`
+	// ReadLoads lists the measurements of reads.
+	ReadLoads []ReadLoad `json:"readLoads,omitempty"`
 
 	// These medians include the real sync and the overhead of the delays, without load.
 	MeasuredRoundTrip time.Duration `json:"measuredRoundTrip"`
@@ -42,8 +44,9 @@ type Environment struct {
 	// Background is the fraction of the CPUs that other programs used before each start of a system.
 	Background []float64 `json:"background"`
 
-	Runs     []LatencyRun `json:"runs"`
+	Runs     []LatencyRun `json:"runs,omitempty"`
 	Handoffs []HandoffRun `json:"handoffs,omitempty"`
+	Reads    []ReadRun    `json:"reads,omitempty"`
 }
 
 // Limit returns the lowest possible latency of a replicated write: a round trip to the leader,

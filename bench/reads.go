@@ -1,0 +1,168 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/semanode/sema/bench/internal/peer"
+	"github.com/semanode/sema/bench/internal/report"
+	"github.com/semanode/sema/bench/internal/stat"
+	"github.com/semanode/sema/internal/load"
+)
+
+// readEnvironments returns the delays and loads of the reads case: nodes in different zones.
+func readEnvironments() []report.Environment {
+	return []report.Environment{{RoundTrip: time.Millisecond, Sync: 4 * time.Millisecond, ReadLoads: []report.ReadLoad{
+		{Kind: report.Get, Locks: 1, Rate: 200},
+		{Kind: report.Get, Locks: 1, Rate: 200, Cycles: 200},
+		{Kind: report.List, Locks: 1000, Rate: 20},
+		{Kind: report.Watch, Rate: 20},
+	}}}
+}
+
+// measureReads puts one load on a cluster, and adds run with its result to env.
+func (b *bench) measureReads(ctx context.Context, env *report.Environment, cluster peer.Cluster, run report.ReadRun) (err error) {
+	writer, err := openSharedClient(ctx, cluster)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, writer.Close()) }()
+	node, err := cluster.Leader(ctx)
+	if err != nil {
+		return err
+	}
+	if run.Kind == report.Watch { // a follower learns of a change last
+		node = (node + 1) % len(cluster.Endpoints())
+	}
+	reader, err := cluster.Reader(node)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, reader.Close()) }()
+	r := reads{ReadLoad: run.ReadLoad, reader: reader, writer: writer, prefix: load.NewPrefix() + "/"}
+	ms, err := r.run(ctx, b.openLoop(run.Rate, run.Round))
+	if err != nil {
+		return fmt.Errorf("%v: %w", run.ReadLoad, err)
+	}
+	if fastest := slices.Min(ms); fastest < report.Milliseconds(env.ReadLimit(run.Kind)) {
+		return fmt.Errorf("%v took %.2f ms, less than the limit of %v: it bypassed a delay", run.ReadLoad, fastest, env.ReadLimit(run.Kind))
+	}
+	run.Samples = len(ms)
+	run.P50Ms = stat.Percentile(ms, 50)
+	run.P99Ms = stat.Percentile(ms, 99)
+	env.Reads = append(env.Reads, run)
+	b.logf("%v, round %d: %s: p50 %.1f ms, p99 %.1f ms", run.ReadLoad, run.Round, run.Column, run.P50Ms, run.P99Ms)
+	return nil
+}
+
+// reads generates one [report.ReadLoad].
+type reads struct {
+	report.ReadLoad
+	reader peer.Reader
+	writer *peer.Access
+	prefix string // of the locks that are read
+}
+
+// run returns the latencies in milliseconds. It fails if a read returns a wrong result.
+func (r reads) run(ctx context.Context, loop openLoop) (ms []float64, err error) {
+	if err := r.acquireAll(ctx); err != nil {
+		return nil, err
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error {
+		writes := loop
+		writes.rate = r.Cycles
+		writes.seed = ^loop.seed // or each cycle would start together with a read
+		_, err := writes.run(ctx, cycles(r.writer))
+		return err
+	})
+	switch r.Kind {
+	case report.Get:
+		ms, err = loop.run(ctx, r.get)
+	case report.List:
+		ms, err = loop.run(ctx, r.list)
+	case report.Watch:
+		ms, err = r.watch(ctx, loop)
+	}
+	return ms, errors.Join(err, group.Wait())
+}
+
+func (r reads) name(i int) string { return fmt.Sprint(r.prefix, i) }
+
+// acquireAll acquires the locks that the reads return.
+func (r reads) acquireAll(ctx context.Context) error {
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(64)
+	for i := range r.Locks {
+		group.Go(func() error { return r.acquire(ctx, i) })
+	}
+	return group.Wait()
+}
+
+// acquire acquires a lock, and leaves it held.
+func (r reads) acquire(ctx context.Context, i int) error {
+	locker, err := r.writer.Dial(i)
+	if err != nil {
+		return err
+	}
+	return errors.Join(acquireFree(ctx, locker, r.name(i)), locker.Close())
+}
+
+func (r reads) get(ctx context.Context, _ int) (time.Time, error) {
+	held, err := r.reader.Get(ctx, r.name(0))
+	if err == nil && !held {
+		err = errors.New("the lock is not held")
+	}
+	return time.Now(), err
+}
+
+func (r reads) list(ctx context.Context, _ int) (time.Time, error) {
+	n, err := r.reader.List(ctx, r.prefix)
+	if err == nil && n != r.Locks {
+		err = fmt.Errorf("the list has %d locks", n)
+	}
+	return time.Now(), err
+}
+
+// watch measures the time from the start of each acquire until a watcher receives it.
+func (r reads) watch(ctx context.Context, loop openLoop) ([]float64, error) {
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	ready := make(chan struct{})
+	var pending sync.Map // a chan time.Time for each name that the watcher has yet to receive
+	received := func(name string) {
+		if arrival, ok := pending.LoadAndDelete(name); ok {
+			arrival.(chan time.Time) <- time.Now()
+		}
+	}
+	watcher.Go(func() { cancel(r.reader.Watch(ctx, r.prefix, func() { close(ready) }, received)) })
+	select {
+	case <-ready:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	ms, err := loop.run(ctx, func(ctx context.Context, i int) (time.Time, error) {
+		arrival := make(chan time.Time, 1)
+		pending.Store(r.name(i), arrival)
+		if err := r.acquire(ctx, i); err != nil {
+			return time.Time{}, err
+		}
+		select {
+		case at := <-arrival:
+			return at, nil
+		case <-ctx.Done():
+			return time.Time{}, ctx.Err()
+		}
+	})
+	return ms, errors.Join(err, context.Cause(ctx))
+}
