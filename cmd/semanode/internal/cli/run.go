@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -71,8 +72,12 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 // Tune prepares a process that will run a node, a gateway or a benchmark. Call it first, because it may
 // re-execute the program.
 func Tune(args []string) {
+	isTuned := func(name string) bool { return name == "serve" || name == "redis-gateway" || name == "bench" }
+	if !slices.ContainsFunc(args[1:], isTuned) { // spares short commands the time to build a second tree
+		return
+	}
 	cmd, _, err := NewRoot(args[0]).Find(args[1:])
-	if err == nil && (cmd.Name() == "serve" || cmd.Name() == "redis-gateway" || cmd.Name() == "bench") {
+	if err == nil && isTuned(cmd.Name()) {
 		tuning.TimerSlack()
 	}
 }
