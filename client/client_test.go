@@ -18,6 +18,7 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/transport/semav1"
 )
 
 func TestClientImplementsService(t *testing.T) {
@@ -301,6 +302,25 @@ func TestPingsAreNotTooFrequent(t *testing.T) {
 		}
 		if n := connections.Load(); n != 1 {
 			t.Errorf("connected %d times, want 1", n)
+		}
+	})
+}
+
+func TestInterceptorSeesLocksOfList(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		seen := 0
+		count := func(ctx context.Context, method string, m, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+			err := invoke(ctx, method, m, reply, cc, opts...)
+			if page, ok := reply.(*semav1.ListResponse); ok {
+				seen = len(page.GetInfos())
+			}
+			return err
+		}
+		c := dialWith(t, client.Config{Endpoints: []string{serve(t, nil).addr}, DialOptions: []grpc.DialOption{grpc.WithUnaryInterceptor(count)}})
+		mustAcquire(t, c, "a")
+		page, err := c.List(t.Context(), sema.ListRequest{})
+		if err != nil || len(page.Infos) != 1 || seen != 1 {
+			t.Errorf("got %d locks and %v, and the interceptor saw %d; want 1 lock for both", len(page.Infos), err, seen)
 		}
 	})
 }

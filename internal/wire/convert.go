@@ -149,8 +149,9 @@ func AttemptFromWire(m *semav1.Attempt) (sema.Attempt, error) {
 
 func infosToWire(infos []sema.Info) []*semav1.Info {
 	out := make([]*semav1.Info, len(infos))
-	for i, info := range infos {
-		out[i] = InfoToWire(info)
+	messages := make([]infoMessage, len(infos))
+	for i := range infos {
+		out[i] = messages[i].set(&infos[i])
 	}
 	return out
 }

@@ -48,6 +48,9 @@ func FitGet(m *semav1.GetResponse) {
 // FitList moves the semaphores that do not fit in a message to the next page. If the first one does
 // not fit by itself, it keeps fewer of its holders.
 func FitList(m *semav1.ListResponse) {
+	if certainlyFits(m) {
+		return
+	}
 	space := pageBytes
 	// The elements of m.Lines, m.Holders and m.Reservations that belong to the infos so far.
 	lines := 0
@@ -85,6 +88,30 @@ func FitList(m *semav1.ListResponse) {
 		holders = nextHolders
 		reserved = nextReserved
 	}
+}
+
+// maxPlainInfoBytes bounds the size of a plain Info as an item, without the text of its name and owner.
+const maxPlainInfoBytes = 200
+
+// isPlain reports whether info lacks all fields of variable size, other than its name and owner.
+func isPlain(info *semav1.Info) bool {
+	return info.GetSharing() == nil && info.GetCutoff() == nil && info.GetLimit() == nil && info.GetWaitingFor() == ""
+}
+
+// certainlyFits reports whether a page has only plain infos and fits in a message. Its exact size would take half as long
+// to compute as its encoding.
+func certainlyFits(m *semav1.ListResponse) bool {
+	if len(m.GetLines()) > 0 || len(m.GetHolders()) > 0 || len(m.GetReservations()) > 0 {
+		return false
+	}
+	space := pageBytes
+	for _, info := range m.GetInfos() {
+		if !isPlain(info) {
+			return false
+		}
+		space -= maxPlainInfoBytes + len(info.GetName()) + len(info.GetOwner())
+	}
+	return space >= 0
 }
 
 // maxErrorBytes limits each text in an error, which may quote a request of any size. It leaves
