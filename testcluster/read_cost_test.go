@@ -131,6 +131,27 @@ func TestReadTakesOneRoundTripAfterRemoval(t *testing.T) {
 	})
 }
 
+// The round trips are those to the follower, from there to the leader, and of the leader's heartbeats.
+func TestWatchAtFollowerBeginsAfterThreeRoundTrips(t *testing.T) {
+	t.Parallel()
+	Run(t, withFixedLatency(3), func(t *testing.T, c *Cluster) {
+		cl := c.ClientOf(c.Follower().ID())
+		took := make([]time.Duration, 11)
+		for i := range took {
+			time.Sleep(170 * time.Millisecond)
+			began := time.Now()
+			for _, err := range cl.Watch(t.Context(), "") {
+				testutil.Must(t, err)
+				break
+			}
+			took[i] = time.Since(began)
+		}
+		if got := median(took); got > 3*fixedRoundTrip {
+			t.Errorf("the first state takes %v, want %v", got, 3*fixedRoundTrip)
+		}
+	})
+}
+
 // Followers that are catching up have no pipeline, and get no heartbeats for reads.
 func TestReadsWorkWithoutPipelines(t *testing.T) {
 	t.Parallel()
