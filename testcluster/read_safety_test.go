@@ -23,7 +23,9 @@ type lockReader func(ctx context.Context, node wire.Backend, name string) (sema.
 var infoReaders = map[string]lockReader{
 	"get": func(ctx context.Context, node wire.Backend, name string) (sema.Info, error) {
 		got, err := node.Get(ctx, sema.GetRequest{Name: name, Holders: 1})
-		got.Info.Expired = got.Info.Expired || got.ExpiresIn != nil && *got.ExpiresIn == 0
+		if got.ExpiresIn != nil && *got.ExpiresIn == 0 {
+			got.Info.Expired = true
+		}
 		return got.Info, err
 	},
 	"list": func(ctx context.Context, node wire.Backend, name string) (sema.Info, error) {
