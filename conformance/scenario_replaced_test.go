@@ -26,13 +26,13 @@ const strayReleaseDelay = time.Second
 // not release that client's lock.
 func recreatedCluster(s *scene) {
 	const rival = "rival"
-	// Two clusters grant the same tokens if both start at one generation that is ahead of the clock.
+	// Two clusters grant the same first token if both start at one generation that is ahead of the clock.
 	const generation = 200
 	empty := s.saveBackup()
 	next := s.startSuccessor(empty, generation)
 	address := s.newMovableAddress()
 	address.moveTo(s.startSuccessor(empty, generation))
-	holder := address.newClient().acquire(job, options{ttl: failoverTTL}).awaitAcquired()
+	holder := address.newHolder()
 	s.repeatToken(next.Observer(), holder.token(), rival)
 	address.moveTo(next)
 
@@ -51,7 +51,7 @@ func recreatedCluster(s *scene) {
 // restoredCluster: a holder keeps its lock in a cluster that was restored from a backup, although that has a new ID.
 func restoredCluster(s *scene) {
 	address := s.newMovableAddress()
-	holder := address.newClient().acquire(job, options{ttl: failoverTTL}).awaitAcquired()
+	holder := address.newHolder()
 	address.moveTo(s.startSuccessor(s.saveBackup(), 0))
 
 	holder.awaitRenewed()
@@ -74,19 +74,13 @@ func (s *scene) startSuccessor(backup string, generation int) *nodes.Cluster {
 		Backup: backup, Generation: generation})
 }
 
-// repeatToken acquires the job at a node of a new cluster until it has the given token. The history checks do not see
-// these locks, because their guarantees apply within one cluster.
+// repeatToken acquires the job at a node of a new cluster, whose first token must be the given one. The history checks do
+// not see this lock, because their guarantees apply within one cluster.
 func (s *scene) repeatToken(node *nodes.Node, want uint64, owner string) {
-	for {
-		token, err := node.Acquire(s.ctx, job, owner)
-		s.must(err)
-		if token == want {
-			return
-		}
-		if token > want {
-			s.failf("the new cluster has skipped token %d and granted %d", want, token)
-		}
-		s.must(node.Release(s.ctx, job, token))
+	token, err := node.Acquire(s.ctx, job, owner)
+	s.must(err)
+	if token != want {
+		s.failf("the new cluster has granted token %d instead of %d", token, want)
 	}
 }
 
@@ -109,14 +103,15 @@ func (s *scene) newMovableAddress() *movableAddress {
 	return m
 }
 
-// newClient opens a client whose only endpoint is this address.
-func (m *movableAddress) newClient() *client {
+// newHolder acquires the job with a client whose only endpoint is this address. That is the client's first grant.
+func (m *movableAddress) newHolder() *acquisition {
 	s := m.scene
 	c := s.open(s.driver, []string{m.proxy.Addr()})
+	holder := c.acquire(job, options{ttl: failoverTTL}).awaitAcquired()
 	if s.config.RequireHTTP2 {
 		c.warmUp()
 	}
-	return c
+	return holder
 }
 
 // moveTo kills the scene's cluster and replaces it with another.

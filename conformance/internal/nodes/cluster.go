@@ -133,15 +133,22 @@ func (c *Cluster) start(ctx context.Context, cfg Config) error {
 			return err
 		}
 	}
+	if cfg.Backup != "" { // it has the feature level, and leaves the first token to the scenario
+		return c.awaitCall(ctx, "list", nil)
+	}
 	return c.AwaitReady(ctx)
 }
 
 // AwaitReady waits until every node grants locks.
 func (c *Cluster) AwaitReady(ctx context.Context) error {
+	// A shared lock is granted only after the leader has enabled the current feature level.
+	return c.awaitCall(ctx, "acquire", fields{"name": "ready", "shared": true, "timeout": "1h"})
+}
+
+// awaitCall waits until a call succeeds at every node, and the nodes advertise the right addresses.
+func (c *Cluster) awaitCall(ctx context.Context, method string, request fields) error {
 	for _, n := range c.nodes {
-		// A shared lock is granted only after the leader has enabled the current feature level.
-		probe := fields{"name": "ready", "shared": true, "timeout": "1h"}
-		if err := poll.Until(ctx, func(ctx context.Context) error { return n.call(ctx, "acquire", probe, nil) }); err != nil {
+		if err := poll.Until(ctx, func(ctx context.Context) error { return n.call(ctx, method, request, nil) }); err != nil {
 			return err
 		}
 	}
