@@ -152,16 +152,18 @@ func TestWatchAtFollowerBeginsAfterThreeRoundTrips(t *testing.T) {
 	})
 }
 
-// Followers that are catching up have no pipeline, and get no heartbeats for reads.
+// Followers that are catching up have no pipeline, and get no heartbeats for reads. A read must not wait
+// for raft's periodic requests.
 func TestReadsWorkWithoutPipelines(t *testing.T) {
 	t.Parallel()
-	opts := Options{Tune: func(cfg *cluster.Config) {
+	opts := withFixedLatency(3)
+	opts.Tune = func(cfg *cluster.Config) {
 		cfg.Host.WrapTransport = func(inner raft.Transport) raft.Transport {
 			return &divertingTransport{fullTransport: inner.(fullTransport)}
 		}
-	}}
+	}
 	Run(t, opts, func(t *testing.T, c *Cluster) {
-		if took, limit := medianReadTime(t, c.Leader()), c.opts.ElectionTimeout/4; took > limit {
+		if took, limit := medianReadTime(t, c.Leader()), 3*fixedRoundTrip; took > limit {
 			t.Errorf("a read takes %v, want at most %v", took, limit)
 		}
 	})
