@@ -1,0 +1,176 @@
+package io.github.semanode.spring;
+
+import io.github.semanode.Fence;
+import java.sql.Connection;
+import java.sql.PreparedStatement;
+import java.sql.SQLException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.CopyOnWriteArrayList;
+
+/**
+ * The token checks of one database transaction.
+ *
+ * <p>A check locks rows of {@code sema_fence} until its transaction ends, so the check of an inner transaction would
+ * wait for the outer one forever. The inner one therefore borrows: it repeats the check in the outer one, at its start
+ * and before its commit. If the outer one has failed or lost its connection, the rows are free, and it runs its own.
+ */
+final class CheckedTransaction {
+    /** The idle limit that {@link Fence#advance} sets in PostgreSQL. */
+    private static final Duration CHECK_IDLE_LIMIT = Duration.ofSeconds(10);
+
+    /** Replaces the limit of the check, but keeps a lower one that the application has set. */
+    private static final String SET_IDLE_LIMIT = """
+            SELECT set_config('idle_in_transaction_session_timeout', ?, true)
+            WHERE current_setting('idle_in_transaction_session_timeout')::interval NOT BETWEEN '1 ms' AND '9999 ms'""";
+
+    /** The transactions that each thread has checked. They can outlast a locked method, and end on another thread. */
+    private static final ThreadLocal<List<CheckedTransaction>> OPEN =
+            ThreadLocal.withInitial(CopyOnWriteArrayList::new);
+
+    /** Bound during a check, whose statements can pass through a fenced connection themselves. */
+    private static final ScopedValue<Boolean> CHECKING = ScopedValue.newInstance();
+
+    private final Connection connection;
+    private final List<CheckedTransaction> openOnThread = OPEN.get();
+
+    private final Set<HeldLock> checked = new HashSet<>();
+    private final Set<HeldLock> borrowed = new HashSet<>();
+    /** The names whose rows this transaction may have locked, even if the check failed. */
+    private final Set<String> lockedRows = new HashSet<>();
+
+    private Duration idleLimit = CHECK_IDLE_LIMIT;
+
+    private CheckedTransaction(Connection connection) {
+        this.connection = connection;
+    }
+
+    /** Tracks the connection's transaction until {@link #end} is called. */
+    static CheckedTransaction open(Connection connection) {
+        CheckedTransaction transaction = new CheckedTransaction(connection);
+        transaction.openOnThread.add(transaction);
+        return transaction;
+    }
+
+    /** Returns the locks whose tokens must be checked before the thread's next statement. */
+    static List<HeldLock> locksToCheck() {
+        return CHECKING.isBound() ? List.of() : Locks.fenced();
+    }
+
+    /** Runs a check that reaches the database through a fenced connection. */
+    static void runUnchecked(Runnable check) {
+        ScopedValue.where(CHECKING, true).run(check);
+    }
+
+    /** Reports whether the database has rolled the transaction back, as after a deadlock. */
+    static boolean isRollback(SQLException e) {
+        return e.getSQLState() != null && e.getSQLState().startsWith("40");
+    }
+
+    /** Checks a token unless that has been done, and lets the transaction be idle for at least the given time. */
+    void check(HeldLock lock, Duration idleTime) throws SQLException {
+        if (checked.contains(lock)) {
+            return;
+        }
+        if (!connection.isReadOnly()) {
+            allowIdleTime(idleTime);
+            checkOrBorrow(lock);
+        }
+        checked.add(lock);
+    }
+
+    /**
+     * Repeats the borrowed checks. Both transactions then have the same idle limit, and this one has been idle for
+     * longer, so it ends first if the process pauses before the commit.
+     */
+    void beforeCommit() throws SQLException {
+        for (HeldLock lock : new ArrayList<>(borrowed)) {
+            if (locksToCheck().contains(lock)) {
+                checkOrBorrow(lock);
+            }
+        }
+    }
+
+    /** Makes the next statement repeat the checks, as after a rollback that may have undone them. */
+    void forgetChecks() {
+        checked.clear();
+    }
+
+    void end() {
+        openOnThread.remove(this);
+    }
+
+    private void checkOrBorrow(HeldLock lock) throws SQLException {
+        ScopedValue.where(CHECKING, true).call(() -> {
+            if (!borrow(lock)) {
+                advance(lock);
+            }
+            return true;
+        });
+    }
+
+    /** Reports whether another transaction of the thread has the lock's rows, and has passed the check again. */
+    private boolean borrow(HeldLock lock) throws SQLException {
+        for (CheckedTransaction outer : openOnThread) {
+            boolean isCandidate = !outer.equals(this) && lock.hasAnyOf(outer.lockedRows);
+            if (isCandidate && borrowFrom(outer, lock)) {
+                borrowed.add(lock);
+                return true;
+            }
+        }
+        borrowed.remove(lock);
+        return false;
+    }
+
+    private boolean borrowFrom(CheckedTransaction outer, HeldLock lock) throws SQLException {
+        List<String> database = database();
+        applyIdleLimit();
+        try {
+            if (!outer.database().equals(database)) {
+                return false;
+            }
+            outer.allowIdleTime(idleLimit);
+            outer.advance(lock);
+            return true;
+        } catch (SQLException e) {
+            if (isRollback(e)) {
+                throw e; // the program must learn that it has lost the outer transaction's writes
+            }
+            return false;
+        }
+    }
+
+    private void advance(HeldLock lock) throws SQLException {
+        lockedRows.addAll(lock.names());
+        Fence.advance(connection, lock.hold());
+        if (!idleLimit.equals(CHECK_IDLE_LIMIT)) {
+            applyIdleLimit();
+        }
+    }
+
+    private void allowIdleTime(Duration time) {
+        if (time.compareTo(idleLimit) > 0) {
+            idleLimit = time;
+        }
+    }
+
+    private void applyIdleLimit() throws SQLException {
+        if (!connection.getMetaData().getDatabaseProductName().equals("PostgreSQL")) {
+            return; // the check sets no limit in other databases
+        }
+        try (PreparedStatement statement = connection.prepareStatement(SET_IDLE_LIMIT)) {
+            statement.setString(1, Long.toString(idleLimit.toMillis()));
+            statement.execute();
+        }
+    }
+
+    /** Identifies the table {@code sema_fence}. Two pools can share one, and a routing DataSource can reach several. */
+    private List<String> database() throws SQLException {
+        String address = connection.getMetaData().getURL().replaceFirst("\\?.*", "");
+        return Arrays.asList(address, connection.getCatalog(), connection.getSchema());
+    }
+}

@@ -1,0 +1,50 @@
+package io.github.semanode.spring;
+
+import java.lang.reflect.Modifier;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.Arrays;
+import javax.sql.DataSource;
+import org.aopalliance.intercept.MethodInterceptor;
+import org.aopalliance.intercept.MethodInvocation;
+import org.jspecify.annotations.Nullable;
+import org.springframework.aop.framework.ProxyFactory;
+
+/**
+ * Makes a DataSource return a {@link FencedConnection}. It does so outside a locked method too, because the caller's
+ * transaction or an open entity manager can bring its connection into one.
+ */
+final class FencedDataSource implements MethodInterceptor {
+    private FencedDataSource() {}
+
+    /** Returns a proxy that also has the class of the pool, if possible, because a bean can inject it by that class. */
+    static Object wrap(DataSource dataSource) {
+        Class<?> type = dataSource.getClass();
+        boolean isExtensible = Modifier.isPublic(type.getModifiers()) && !Modifier.isFinal(type.getModifiers());
+        ProxyFactory factory = new ProxyFactory(dataSource);
+        factory.setProxyTargetClass(isExtensible);
+        factory.addAdvice(new FencedDataSource());
+        return factory.getProxy();
+    }
+
+    /** Reports whether a DataSource is a result of {@link #wrap}, or delegates to one. */
+    static boolean isFenced(DataSource dataSource) {
+        try {
+            return dataSource.isWrapperFor(FencedDataSource.class);
+        } catch (SQLException unsupported) {
+            return false;
+        }
+    }
+
+    @Override
+    public @Nullable Object invoke(MethodInvocation call) throws Throwable {
+        @Nullable Object[] arguments = call.getArguments();
+        if (call.getMethod().getName().equals("isWrapperFor") && FencedDataSource.class.equals(arguments[0])) {
+            return true;
+        }
+        // A pool recognizes only its own connections, as in Hikari's evictConnection.
+        Arrays.setAll(arguments, i -> JdbcProxy.targetOf(arguments[i]));
+        Object result = call.proceed();
+        return result instanceof Connection connection ? new FencedConnection(connection).proxy() : result;
+    }
+}

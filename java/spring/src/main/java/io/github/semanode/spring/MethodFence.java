@@ -1,0 +1,88 @@
+package io.github.semanode.spring;
+
+import java.util.List;
+import org.jspecify.annotations.Nullable;
+import org.springframework.beans.factory.BeanFactory;
+import org.springframework.beans.factory.NoSuchBeanDefinitionException;
+import org.springframework.beans.factory.NoUniqueBeanDefinitionException;
+import org.springframework.beans.factory.annotation.BeanFactoryAnnotationUtils;
+import org.springframework.transaction.IllegalTransactionStateException;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.TransactionManager;
+import org.springframework.transaction.TransactionStatus;
+import org.springframework.transaction.annotation.AnnotationTransactionAttributeSource;
+import org.springframework.transaction.annotation.TransactionManagementConfigurer;
+import org.springframework.transaction.interceptor.TransactionAttribute;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionTemplate;
+import org.springframework.util.StringUtils;
+
+/**
+ * Stores a method's token before the method runs: in the caller's transaction, or else in one that commits at once.
+ *
+ * <p>The method's own transactions cannot be left to do that. A read-only one cannot run the check, and a writing one
+ * can roll the token back after an inner transaction has committed data.
+ */
+final class MethodFence {
+    private final TransactionFence fence;
+    private final TransactionTemplate transactions;
+
+    /** Throws an exception that names the fix if the method's transaction manager cannot be fenced. */
+    MethodFence(BeanFactory beans, LockedMethod method) {
+        var attributes = new AnnotationTransactionAttributeSource(/* publicMethodsOnly= */ false);
+        TransactionAttribute attribute = attributes.getTransactionAttribute(method.method(), method.beanClass());
+        fence = TransactionFence.of(findManager(beans, attribute == null ? null : attribute.getQualifier()));
+        transactions = new TransactionTemplate(fence.manager());
+        if (attribute != null && suspendsCaller(attribute)) {
+            transactions.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
+        }
+    }
+
+    /** Runs a method for which the locks have just been added to {@link Locks#fenced}. */
+    @Nullable
+    Object call(List<HeldLock> locks, Work method) throws Throwable {
+        TransactionStatus entry = transactions.execute(transaction -> storeTokens(transaction, locks));
+        Object result = method.call();
+        if (!entry.isNewTransaction() && !entry.isRollbackOnly()) {
+            entry.flush(); // the next locked method of this transaction would reject pending changes
+        }
+        return result;
+    }
+
+    private TransactionStatus storeTokens(TransactionStatus transaction, List<HeldLock> locks) {
+        if (TransactionSynchronizationManager.isCurrentTransactionReadOnly()) {
+            throw new IllegalTransactionStateException("@Locked cannot check its token in the caller's read-only"
+                    + " transaction: call the method outside it, use REQUIRES_NEW, or set fence = false");
+        }
+        fence.enter(locks);
+        return transaction;
+    }
+
+    private static boolean suspendsCaller(TransactionAttribute attribute) {
+        int propagation = attribute.getPropagationBehavior();
+        return propagation == TransactionDefinition.PROPAGATION_REQUIRES_NEW
+                || propagation == TransactionDefinition.PROPAGATION_NOT_SUPPORTED;
+    }
+
+    /** Returns the manager that {@code @Transactional} uses. */
+    private static TransactionManager findManager(BeanFactory beans, @Nullable String qualifier) {
+        if (StringUtils.hasText(qualifier)) {
+            return BeanFactoryAnnotationUtils.qualifiedBeanOfType(beans, TransactionManager.class, qualifier);
+        }
+        var configurer =
+                beans.getBeanProvider(TransactionManagementConfigurer.class).getIfUnique();
+        if (configurer != null) {
+            return configurer.annotationDrivenTransactionManager();
+        }
+        try {
+            return beans.getBean(TransactionManager.class);
+        } catch (NoUniqueBeanDefinitionException e) {
+            throw new IllegalStateException(
+                    "the application has several transaction managers: make one @Primary, or name it in @Transactional",
+                    e);
+        } catch (NoSuchBeanDefinitionException e) {
+            throw new IllegalStateException(
+                    "the application has no transaction manager: configure a database, or set fence = false", e);
+        }
+    }
+}

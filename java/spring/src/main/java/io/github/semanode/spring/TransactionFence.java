@@ -1,0 +1,106 @@
+package io.github.semanode.spring;
+
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.List;
+import javax.sql.DataSource;
+import org.jspecify.annotations.Nullable;
+import org.springframework.transaction.CannotCreateTransactionException;
+import org.springframework.transaction.ConfigurableTransactionManager;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionExecution;
+import org.springframework.transaction.TransactionExecutionListener;
+import org.springframework.transaction.TransactionManager;
+import org.springframework.transaction.support.DefaultTransactionStatus;
+
+/**
+ * Checks the thread's tokens as soon as a writing transaction of one manager begins. The {@link FencedConnection} would
+ * wait for the first statement, by which time the transaction may have called another service.
+ */
+abstract class TransactionFence implements TransactionExecutionListener {
+    /** Returns the fence of a manager, or throws an exception that names the fix. */
+    static TransactionFence of(TransactionManager manager) {
+        if (manager instanceof ConfigurableTransactionManager configurable) {
+            for (TransactionExecutionListener listener : configurable.getTransactionExecutionListeners()) {
+                if (listener instanceof TransactionFence fence) {
+                    fence.validate();
+                    return fence;
+                }
+            }
+        }
+        throw new IllegalStateException(
+                "it cannot fence the transactions of a " + manager.getClass().getName()
+                        + ": use a JdbcTransactionManager or JpaTransactionManager bean, or set fence = false");
+    }
+
+    abstract PlatformTransactionManager manager();
+
+    abstract @Nullable DataSource dataSource();
+
+    /** Returns the connection of the thread's current transaction. */
+    abstract Connection connection();
+
+    /** Throws an exception that names the fix unless the manager's connections are fenced. */
+    void validate() {
+        DataSource dataSource = dataSource();
+        if (dataSource == null || !FencedDataSource.isFenced(dataSource)) {
+            throw new IllegalStateException("the DataSource of its transaction manager is not a bean, so its writes"
+                    + " would not be fenced: declare it as a bean, or set fence = false");
+        }
+    }
+
+    /** Prepares the current transaction for a method that has taken further locks. */
+    void enter(List<HeldLock> locks) {
+        checkTokens();
+    }
+
+    @Override
+    public void afterBegin(TransactionExecution transaction, @Nullable Throwable beginFailure) {
+        boolean hasBegun = beginFailure == null && transaction.isNewTransaction();
+        if (!hasBegun || Locks.fenced().isEmpty()) {
+            return;
+        }
+        try {
+            begin(transaction);
+        } catch (RuntimeException | Error e) {
+            rollBack((DefaultTransactionStatus) transaction, e);
+            throw e;
+        }
+    }
+
+    /** Prepares a transaction that has begun under a fenced lock. */
+    void begin(TransactionExecution transaction) {
+        if (!transaction.isReadOnly()) {
+            checkTokens();
+        }
+    }
+
+    final void checkTokens() {
+        try {
+            connection().unwrap(FencedConnection.class).checkTokens();
+        } catch (SQLException e) {
+            throw new CannotCreateTransactionException("cannot check the token of a lock: " + e.getMessage(), e);
+        }
+    }
+
+    /**
+     * If a listener throws, Spring resumes what it has suspended, but leaves the new transaction open and bound to the
+     * thread. The rollback therefore uses a status without the suspended resources, which would be resumed twice.
+     */
+    private void rollBack(DefaultTransactionStatus status, Throwable reason) {
+        var withoutSuspended = new DefaultTransactionStatus(
+                status.getTransactionName(),
+                status.getTransaction(),
+                /* newTransaction= */ true,
+                status.isNewSynchronization(),
+                /* nested= */ false,
+                status.isReadOnly(),
+                status.isDebug(),
+                /* suspendedResources= */ null);
+        try {
+            manager().rollback(withoutSuspended);
+        } catch (RuntimeException e) {
+            reason.addSuppressed(e);
+        }
+    }
+}

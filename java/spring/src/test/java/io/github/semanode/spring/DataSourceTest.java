@@ -1,0 +1,225 @@
+package io.github.semanode.spring;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.springframework.transaction.annotation.Propagation.REQUIRES_NEW;
+
+import com.zaxxer.hikari.HikariDataSource;
+import io.github.semanode.Fence;
+import io.github.semanode.StaleTokenException;
+import io.micrometer.core.instrument.MeterRegistry;
+import jakarta.persistence.EntityManagerFactory;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import javax.sql.DataSource;
+import org.junit.jupiter.api.Test;
+import org.postgresql.PGConnection;
+import org.springframework.boot.jdbc.autoconfigure.DataSourceProperties;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Primary;
+import org.springframework.dao.DataAccessException;
+import org.springframework.dao.PessimisticLockingFailureException;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DriverManagerDataSource;
+import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
+import org.springframework.orm.jpa.JpaTransactionManager;
+import org.springframework.transaction.PlatformTransactionManager;
+
+/** The wrapper of the DataSource, and applications that configure their own. */
+class DataSourceTest {
+    static class OwnManager {
+        @Bean
+        PlatformTransactionManager transactionManager(EntityManagerFactory factory) {
+            return new JpaTransactionManager(factory);
+        }
+    }
+
+    static class LazyConnections {
+        @Bean
+        HikariDataSource pool(DataSourceProperties properties) {
+            return properties
+                    .initializeDataSourceBuilder()
+                    .type(HikariDataSource.class)
+                    .build();
+        }
+
+        @Bean
+        @Primary
+        DataSource lazy(HikariDataSource pool) {
+            return new LazyConnectionDataSourceProxy(pool);
+        }
+    }
+
+    @Test
+    void nothingIsCheckedOutsideALockedMethod() throws SQLException {
+        App app = App.shared(App.Stack.JDBC_POSTGRES);
+        app.methods.around(1, app::write);
+        app.database.overtake(1);
+        app.write();
+        app.transaction(app::write);
+        app.jdbc.execute("VACUUM account"); // fails in a transaction
+        assertThat(app.database.total()).isEqualTo(3);
+        try (Connection connection = app.dataSource().getConnection()) {
+            assertThat(connection.unwrap(PGConnection.class).getBackendPID()).isPositive();
+        }
+    }
+
+    @Test
+    void connectionKeepsTheInterfacesOfItsDriver() throws SQLException {
+        Database database = App.shared(App.Stack.JDBC_POSTGRES).database;
+        try (Connection connection = fenced(new DriverManagerDataSource(database.url, database.user, ""))
+                .getConnection()) {
+            assertThat(connection).isInstanceOf(PGConnection.class);
+        }
+    }
+
+    @Test
+    void poolKeepsItsClassAndMetrics() throws SQLException {
+        App app = App.shared(App.Stack.JPA_POSTGRES);
+        HikariDataSource pool = app.context.getBean(HikariDataSource.class);
+        MeterRegistry meters = app.context.getBean(MeterRegistry.class);
+        try (Connection connection = pool.getConnection()) {
+            assertThat(meters.get("jdbc.connections.active").gauge().value()).isEqualTo(1);
+            assertThat(meters.get("jdbc.connections.idle").gauge().value()).isNotNaN();
+            assertThat(meters.get("jdbc.connections.max").gauge().value()).isEqualTo(10);
+            assertThat(meters.get("hikaricp.connections.acquire").timer().count())
+                    .isPositive();
+        }
+    }
+
+    @Test
+    void poolEvictsItsConnection() throws SQLException {
+        HikariDataSource pool = App.shared(App.Stack.JDBC_POSTGRES).context.getBean(HikariDataSource.class);
+        Connection connection = pool.getConnection();
+        Connection physical = connection.unwrap(Connection.class);
+        pool.evictConnection(connection);
+        Node.awaitCondition(physical::isClosed);
+    }
+
+    @Test
+    void flywayDerivesItsOwnDataSource() {
+        try (App app =
+                new App(App.Stack.JDBC_POSTGRES, List.of(), "spring.flyway.user=${spring.datasource.username}")) {
+            assertThat(app.database.direct.queryForList("SELECT * FROM flyway_schema_history"))
+                    .hasSize(1);
+        }
+    }
+
+    @Test
+    void fencesAManagerOfTheApplication() {
+        try (App app = new App(App.Stack.JPA_POSTGRES, List.of(OwnManager.class))) {
+            assertFenced(app);
+        }
+    }
+
+    @Test
+    void fencesAPoolWithoutAutoCommit() {
+        try (App app = new App(
+                App.Stack.JPA_MYSQL,
+                List.of(),
+                "spring.datasource.hikari.auto-commit=false",
+                "spring.jpa.properties.hibernate.connection.provider_disables_autocommit=true")) {
+            assertFenced(app);
+        }
+    }
+
+    @Test
+    void fencesADataSourceThatWrapsAnother() {
+        try (App app = new App(App.Stack.JDBC_POSTGRES, List.of(LazyConnections.class))) {
+            assertFenced(app);
+            MeterRegistry meters = app.context.getBean(MeterRegistry.class);
+            assertThat(meters.get("jdbc.connections.active").gauges()).hasSize(2);
+        }
+    }
+
+    @Test
+    void secondPoolOfTheSameDatabaseDoesNotWaitForTheFirst() {
+        App app = App.shared(App.Stack.JDBC_POSTGRES);
+        String url = app.database.url + "?ApplicationName=audit";
+        JdbcTemplate audit = new JdbcTemplate(fenced(new DriverManagerDataSource(url, app.database.user, "")));
+        app.methods.inTransaction(1, () -> audit.update("UPDATE account SET balance = 1 WHERE id = 2"));
+        assertThat(app.database.total()).isEqualTo(1);
+    }
+
+    @Test
+    void secondDatabaseHasItsOwnCheck() {
+        App app = App.shared(App.Stack.JDBC_POSTGRES);
+        Database other = new Database(Database.Server.POSTGRES);
+        other.direct.execute(Fence.POSTGRES_SCHEMA);
+        other.overtake(1);
+        JdbcTemplate jdbc = new JdbcTemplate(fenced(other.direct.getDataSource()));
+        assertThatThrownBy(() -> app.methods.inTransaction(1, () -> jdbc.execute("CREATE TABLE stale ()")))
+                .isInstanceOf(StaleTokenException.class);
+    }
+
+    @Test
+    void readOnlyPoolNeedsNoTableAndCannotWrite() {
+        App app = App.shared(App.Stack.JDBC_POSTGRES);
+        try (HikariDataSource replica = new HikariDataSource()) {
+            replica.setDataSource(new Database(Database.Server.POSTGRES).direct.getDataSource());
+            replica.setReadOnly(true);
+            JdbcTemplate jdbc = new JdbcTemplate(fenced(replica));
+            app.methods.around(1, () -> {
+                assertThat(jdbc.queryForObject("SELECT 1", int.class)).isEqualTo(1);
+                assertThatThrownBy(() -> jdbc.execute("CREATE TABLE stale ()")).isInstanceOf(DataAccessException.class);
+            });
+        }
+    }
+
+    /** MySQL rolls the transaction back, and runs the next statement in a new one. */
+    @Test
+    void checksAgainAfterADeadlock() throws SQLException {
+        App app = App.shared(App.Stack.JDBC_MYSQL);
+        try (Connection rival = app.database.direct.getDataSource().getConnection()) {
+            rival.setAutoCommit(false);
+            // InnoDB rolls back the transaction that has changed fewer rows.
+            execute(
+                    rival,
+                    "INSERT INTO account VALUES (4, 0), (5, 0), (6, 0), (7, 0), (8, 0), (9, 0), (10, 0), (11, 0)");
+            assertThatThrownBy(() -> app.methods.inTransaction(1, () -> {
+                        app.write(1);
+                        var blocked = CompletableFuture.runAsync(
+                                () -> execute(rival, "UPDATE account SET balance = 0 WHERE id = 1"));
+                        assertThatThrownBy(() -> app.write(4)).isInstanceOf(PessimisticLockingFailureException.class);
+                        blocked.join();
+                        rival.rollback();
+                        app.database.overtake(1);
+                        app.write(1);
+                    }))
+                    .isInstanceOf(StaleTokenException.class);
+        }
+        assertThat(app.database.total()).isZero();
+    }
+
+    private static void execute(Connection connection, String sql) {
+        Methods.Action action = () -> {
+            try (var statement = connection.createStatement()) {
+                statement.execute(sql);
+            }
+        };
+        action.run();
+    }
+
+    private static DataSource fenced(DataSource dataSource) {
+        return (DataSource) FencedDataSource.wrap(dataSource);
+    }
+
+    private static void assertFenced(App app) {
+        app.methods.inTransaction(1, () -> {
+            app.write(1);
+            app.transaction(REQUIRES_NEW, () -> app.write(2));
+        });
+        for (Methods.Action work : List.<Methods.Action>of(app::write, () -> app.transaction(() -> {}))) {
+            app.database.direct.update("DELETE FROM sema_fence");
+            assertThatThrownBy(() -> app.methods.around(1, () -> {
+                        app.database.overtake(1);
+                        work.run();
+                    }))
+                    .isInstanceOf(StaleTokenException.class);
+        }
+        assertThat(app.database.total()).isEqualTo(2);
+        app.assertNothingIsOpen();
+    }
+}
