@@ -159,7 +159,7 @@
       <version>${spring.version}</version>
       <scope>test</scope>
     </dependency>
-    <!-- The transaction manager of the manual's JPA example. -->
+    <!-- The transaction manager for the tests of JpaFence. -->
     <dependency>
       <groupId>org.springframework</groupId>
       <artifactId>spring-orm</artifactId>

@@ -50,7 +50,6 @@ public final class Manual implements AutoCloseable {
 
     private static final String IMPORTS = """
             import io.github.semanode.*;
-            import jakarta.persistence.*;
             import java.sql.*;
             import java.time.*;
             import java.util.List;
@@ -65,11 +64,7 @@ public final class Manual implements AutoCloseable {
             import org.springframework.integration.leader.event.*;
             import org.springframework.integration.support.leader.*;
             import org.springframework.integration.support.locks.*;
-            import org.springframework.jdbc.core.*;
             import org.springframework.scheduling.annotation.*;
-            import org.springframework.stereotype.*;
-            import org.springframework.transaction.annotation.*;
-            import org.springframework.transaction.support.*;
             import reactor.core.publisher.*;
             """;
 
@@ -87,6 +82,9 @@ public final class Manual implements AutoCloseable {
             for (MatchResult block : BLOCK.matcher(read(page)).results().toList()) {
                 if (block.group(1).contains("mockStatic")) {
                     continue; // consumers/mockito/check runs it, because Mockito rewrites classes for the whole JVM
+                }
+                if (block.group(1).contains("@Locked")) {
+                    continue; // consumers/spring/check runs it, because it needs the starter
                 }
                 Matcher declared = CLASS.matcher(block.group(1));
                 String name = declared.find() ? declared.group(1) : "Example" + (examples.size() + 1);

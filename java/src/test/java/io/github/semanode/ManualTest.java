@@ -6,8 +6,6 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.DynamicTest.dynamicTest;
 
-import jakarta.persistence.EntityManager;
-import jakarta.persistence.EntityManagerFactory;
 import java.io.IOException;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.InvocationTargetException;
@@ -50,17 +48,8 @@ import org.junit.jupiter.params.provider.EnumSource;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
 import org.springframework.integration.support.locks.LockRegistry;
 import org.springframework.integration.util.CheckedRunnable;
-import org.springframework.jdbc.core.JdbcTemplate;
-import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
-import org.springframework.orm.jpa.JpaTransactionManager;
-import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
-import org.springframework.orm.jpa.SharedEntityManagerCreator;
-import org.springframework.orm.jpa.persistenceunit.PersistenceManagedTypes;
-import org.springframework.orm.jpa.vendor.HibernateJpaVendorAdapter;
-import org.springframework.transaction.annotation.EnableTransactionManagement;
-import org.springframework.transaction.support.TransactionTemplate;
 import reactor.core.Disposable;
 import reactor.core.publisher.Mono;
 import reactor.core.publisher.Sinks;
@@ -72,9 +61,6 @@ final class ManualTest {
     private interface Deposit {
         void run(DataSource db, long amount) throws Exception;
     }
-
-    @EnableTransactionManagement
-    static class Transactions {}
 
     private static Manual manual;
 
@@ -106,8 +92,6 @@ final class ManualTest {
         Stream<String> tested = Stream.of(
                 "class Report",
                 "class SemaConfig",
-                "class Interest",
-                "class Accounts",
                 "class Jobs",
                 "class Leadership",
                 "Mono<T> withLock",
@@ -218,49 +202,6 @@ final class ManualTest {
         });
     }
 
-    @Test
-    @Tag("databases")
-    void springDepositLosesNoUpdateOfPausedHolder() throws Exception {
-        Class<?> service = manual.load(manual.find("class Accounts"));
-        checkPausedHolder((db, amount) -> {
-            try (AnnotationConfigApplicationContext context = newContext()) {
-                context.register(service, Transactions.class);
-                context.registerBean(JdbcTemplate.class, () -> new JdbcTemplate(db));
-                context.registerBean(DataSourceTransactionManager.class, () -> new DataSourceTransactionManager(db));
-                context.refresh();
-                call(service, context.getBean(service), "deposit", 7L, amount);
-            }
-        });
-    }
-
-    @Test
-    @Tag("databases")
-    void jpaCreditFailsOnlyIfItWasNotCommitted() throws Exception {
-        Class<?> service = manual.load(manual.find("class Interest"));
-        try (Database database = new Database(Database.Server.POSTGRES);
-                AnnotationConfigApplicationContext context = newContext()) {
-            database.execute("ALTER TABLE account ADD id bigint DEFAULT 7");
-            registerJpa(context, database.dataSource());
-            context.register(service);
-            context.refresh();
-            Object bean = context.getBean(service);
-
-            LongUnaryOperator loseLock = balance -> {
-                assertDoesNotThrow(() -> LocalCluster.shared().cli("release", "account/7", "--force"));
-                return 10;
-            };
-            LongUnaryOperator loseLockToRival = balance -> {
-                assertDoesNotThrow(() -> LocalCluster.shared().cli("release", "account/7", "--force"));
-                assertThat(start(() -> call(service, bean, "credit", 7L, loseLock)))
-                        .succeedsWithin(Await.LIMIT);
-                return 1;
-            };
-            assertThatThrownBy(() -> call(service, bean, "credit", 7L, loseLockToRival))
-                    .hasCauseInstanceOf(StaleTokenException.class);
-            assertThat(database.balance()).isEqualTo(10);
-        }
-    }
-
     /** Pauses the client of a job and of the leader initiator. The job runs its cleanup after the interrupt. */
     @SuppressWarnings({"rawtypes", "unchecked"}) // LockRegistry is not generic in Spring Integration 6
     private static void checkLossInRegistry(Runnable cleanup) throws Exception {
@@ -293,26 +234,6 @@ final class ManualTest {
         context.refresh();
         Await.until("the candidate is elected", () -> !Manual.output().isEmpty());
         return context;
-    }
-
-    /** Adds the beans that Spring Boot would, and a client that does not interrupt a block during the test. */
-    private static void registerJpa(AnnotationConfigApplicationContext context, DataSource db) {
-        LocalContainerEntityManagerFactoryBean setup = new LocalContainerEntityManagerFactoryBean();
-        setup.setResourceLoader(context);
-        setup.setDataSource(db);
-        setup.setJpaVendorAdapter(new HibernateJpaVendorAdapter());
-        setup.setManagedTypes(PersistenceManagedTypes.of("manual.Account"));
-        setup.afterPropertiesSet();
-        EntityManagerFactory factory = setup.getObject();
-        context.registerBean(EntityManagerFactory.class, () -> factory);
-        context.registerBean(EntityManager.class, () -> SharedEntityManagerCreator.createSharedEntityManager(factory));
-        context.registerBean(
-                TransactionTemplate.class, () -> new TransactionTemplate(new JpaTransactionManager(factory)));
-        context.registerBean(
-                "stoppedClock",
-                Sema.class,
-                () -> Manual.builder().clock(ManualClock.stopped()).build(),
-                definition -> definition.setPrimary(true));
     }
 
     private static void run(Manual.Example example) throws Exception {
