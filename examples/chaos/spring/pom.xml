@@ -21,7 +21,7 @@
   <dependencies>
     <dependency>
       <groupId>io.github.semanode</groupId>
-      <artifactId>semanode-shaded</artifactId>
+      <artifactId>semanode-spring-boot-starter</artifactId>
       <version>0.1.0</version>
     </dependency>
     <dependency>

@@ -1,12 +1,12 @@
 package example;
 
-import io.github.semanode.LockLostException;
-import io.github.semanode.Sema;
+import io.github.semanode.LockHeldException;
+import io.github.semanode.StaleTokenException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import org.springframework.boot.ApplicationArguments;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
-import org.springframework.context.annotation.Bean;
 import org.springframework.scheduling.annotation.EnableScheduling;
 import org.springframework.scheduling.annotation.Scheduled;
 
@@ -17,26 +17,22 @@ public class Worker {
     private static final Logger log = LoggerFactory.getLogger(Worker.class);
 
     private final Deposits deposits;
+    private final boolean fenced;
 
-    Worker(Deposits deposits) {
+    Worker(Deposits deposits, ApplicationArguments arguments) {
         this.deposits = deposits;
+        this.fenced = arguments.containsOption("fence");
     }
 
     public static void main(String[] args) {
         SpringApplication.run(Worker.class, args);
     }
 
-    /** Spring closes the client after the beans that use it. */
-    @Bean
-    static Sema sema() {
-        return Sema.builder().build(); // reads $SEMANODE_ENDPOINTS
-    }
-
     @Scheduled(fixedDelay = 1)
     void deposit() throws InterruptedException {
         try {
-            log.info("wrote balance {}", deposits.deposit());
-        } catch (LockLostException e) { // includes StaleTokenException
+            log.info("wrote balance {}", fenced ? deposits.deposit() : deposits.depositWithoutFencing());
+        } catch (StaleTokenException | LockHeldException e) {
             log.warn("deposit failed: {}", e.getMessage());
         }
     }
