@@ -62,7 +62,7 @@ func isDeclared(t *testing.T, test test) bool {
 	case "pytest":
 		return strings.Contains(readFiles(t, "python", test.place), "def "+test.name+"(")
 	case "junit":
-		return strings.Contains(readFiles(t, javaTests, test.place+".java"), "void "+test.name+"(")
+		return strings.Contains(readFiles(t, ".", javaTestFile(test.place)), "void "+test.name+"(")
 	default:
 		return hasTitle(readFiles(t, "typescript", test.place), test.name)
 	}

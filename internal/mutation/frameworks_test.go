@@ -51,7 +51,7 @@ func (t test) invocation(semanode string) invocation {
 			fail: "^FAILED " + regexp.QuoteMeta(id),
 		}
 	case "junit":
-		return junitTest(t.place + "#" + t.name)
+		return junitTest(t.place, t.name)
 	default:
 		line := `ok \d+ - ` + regexp.QuoteMeta(strings.NewReplacer(`\`, `\\`, "#", `\#`).Replace(t.name)) + "$"
 		return invocation{
@@ -89,7 +89,7 @@ func (t test) run(w *workspace) (failed bool, output string, err error) {
 		}
 	}
 	if t.framework == "junit" {
-		if err := w.writeJavaOptions(); err != nil {
+		if err := w.writeJavaOptions(t.place); err != nil {
 			return false, "", err
 		}
 	}

@@ -128,7 +128,7 @@ func (w *workspace) compile(m mutation) error {
 	case path.Ext(file) == ".go" && m.test.place != "./"+path.Dir(file):
 		return w.build(path.Dir(file), "go", "build", "-o", os.DevNull)
 	case path.Ext(file) == ".java":
-		return w.compileJava(file)
+		return w.compileJava(m)
 	case path.Ext(file) == ".py":
 		return w.build(".", python, "-c", "import sys; compile(open(sys.argv[1], 'rb').read(), sys.argv[1], 'exec')", file)
 	}
