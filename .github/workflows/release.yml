@@ -127,12 +127,12 @@ jobs:
         run: |
           version=${GITHUB_REF_NAME#v}
           gpg --batch --import <<<"$SIGNING_KEY"
-          for artifact in semanode semanode-shaded; do
+          for artifact in semanode semanode-shaded semanode-spring-boot-starter; do
             prefix=io/github/semanode/$artifact/$version/$artifact-$version
             install -D -m 644 "$artifact-$version.pom" "$prefix.pom"
             cp "$artifact-$version.jar" "$prefix.jar"
-            cp "semanode-$version-sources.jar" "$prefix-sources.jar"
-            cp "semanode-$version-javadoc.jar" "$prefix-javadoc.jar"
+            cp "${artifact%-shaded}-$version-sources.jar" "$prefix-sources.jar"
+            cp "${artifact%-shaded}-$version-javadoc.jar" "$prefix-javadoc.jar"
             for file in "$prefix"*; do
               gpg --batch --armor --detach-sign "$file"
               md5sum <"$file" | cut -d ' ' -f 1 >"$file.md5"

@@ -19,7 +19,8 @@ func newCheckout(t *testing.T) checkout {
 	c := checkout(t.TempDir())
 	for _, name := range []string{"deploy/release/version", "deploy/release/publishable", "package.json",
 		"typescript/package.json", "typescript/package-lock.json", "python/pyproject.toml", "deploy/helm/semanode/Chart.yaml",
-		"java/pom.xml", "java/bench/pom.xml", "examples/chaos/spring/pom.xml", "docs/clients/java.md"} {
+		"java/pom.xml", "java/spring/pom.xml", "java/bench/pom.xml", "examples/chaos/spring/pom.xml", "docs/clients/java.md",
+		"docs/guides/spring.md"} {
 		data, err := os.ReadFile("../../" + name)
 		if err != nil {
 			t.Fatal(err)
@@ -70,6 +71,9 @@ func TestVersionsMustAgree(t *testing.T) {
 		{"python/pyproject.toml", `"9.8.7rc6"`},
 		{"java/pom.xml", "<version>9.8.7-rc.6<"},
 		{"docs/clients/java.md", "<version>9.8.7-rc.6<"},
+		{"docs/guides/spring.md", "<version>9.8.7-rc.6<"},
+		{"java/spring/pom.xml", "\n  <version>9.8.7-rc.6<"},
+		{"java/spring/pom.xml", "\n      <version>9.8.7-rc.6<"},
 		{"java/bench/pom.xml", "<version>9.8.7-rc.6<"},
 		{"examples/chaos/spring/pom.xml", "<version>9.8.7-rc.6<"},
 		{"deploy/helm/semanode/Chart.yaml", "version: 9.8.7-rc.6"},

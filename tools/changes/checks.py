@@ -36,7 +36,7 @@ FURTHER_STEPS = {
     r"typescript/(src/fence|test/layer)|docs/guides/fencing-drivers|examples/fencing|.*_django_cache": "data-layers",
     r"examples/web/|docs/guides/web\.md": "web",
     r"examples/(chaos|replicated)/": "examples",
-    r"examples/chaos/spring/": "spring-chaos",
+    r"(examples/chaos|java)/spring/": "spring-chaos",
     r"deploy/": "deploy",
     r"(java/)?bench/": "bench",
 }
