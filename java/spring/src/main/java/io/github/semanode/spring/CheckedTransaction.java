@@ -100,6 +100,16 @@ final class CheckedTransaction {
         checked.clear();
     }
 
+    void applyIdleLimit() throws SQLException {
+        if (!connection.getMetaData().getDatabaseProductName().equals("PostgreSQL")) {
+            return; // the check sets no limit in other databases
+        }
+        try (PreparedStatement statement = connection.prepareStatement(SET_IDLE_LIMIT)) {
+            statement.setString(1, Long.toString(idleLimit.toMillis()));
+            statement.execute();
+        }
+    }
+
     void end() {
         openOnThread.remove(this);
     }
@@ -155,16 +165,6 @@ final class CheckedTransaction {
     private void allowIdleTime(Duration time) {
         if (time.compareTo(idleLimit) > 0) {
             idleLimit = time;
-        }
-    }
-
-    private void applyIdleLimit() throws SQLException {
-        if (!connection.getMetaData().getDatabaseProductName().equals("PostgreSQL")) {
-            return; // the check sets no limit in other databases
-        }
-        try (PreparedStatement statement = connection.prepareStatement(SET_IDLE_LIMIT)) {
-            statement.setString(1, Long.toString(idleLimit.toMillis()));
-            statement.execute();
         }
     }
 

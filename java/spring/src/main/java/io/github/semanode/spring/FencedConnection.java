@@ -41,6 +41,15 @@ final class FencedConnection extends JdbcProxy {
         }
     }
 
+    boolean hasCheckedTransaction() {
+        return transaction != null;
+    }
+
+    /** Undoes the effect of a token check by other code on the idle limit. */
+    void restoreIdleLimit() throws SQLException {
+        transaction().applyIdleLimit();
+    }
+
     /** Runs the execution of a statement, which may write. */
     @Nullable
     Object execute(Statement statement, Work execution) throws Throwable {

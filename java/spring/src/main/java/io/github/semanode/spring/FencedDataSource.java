@@ -8,6 +8,7 @@ import javax.sql.DataSource;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.aopalliance.intercept.MethodInvocation;
 import org.jspecify.annotations.Nullable;
+import org.springframework.aop.framework.Advised;
 import org.springframework.aop.framework.ProxyFactory;
 
 /**
@@ -15,15 +16,18 @@ import org.springframework.aop.framework.ProxyFactory;
  * transaction or an open entity manager can bring its connection into one.
  */
 final class FencedDataSource implements MethodInterceptor {
+    private static final FencedDataSource INSTANCE = new FencedDataSource();
+
     private FencedDataSource() {}
 
     /** Returns a proxy that also has the class of the pool, if possible, because a bean can inject it by that class. */
     static Object wrap(DataSource dataSource) {
-        Class<?> type = dataSource.getClass();
-        boolean isExtensible = Modifier.isPublic(type.getModifiers()) && !Modifier.isFinal(type.getModifiers());
+        if (dataSource instanceof Advised proxy && proxy.indexOf(INSTANCE) >= 0) {
+            return dataSource; // an alias; a second proxy would not share the transactions of the first
+        }
         ProxyFactory factory = new ProxyFactory(dataSource);
-        factory.setProxyTargetClass(isExtensible);
-        factory.addAdvice(new FencedDataSource());
+        factory.setProxyTargetClass(isExtensible(dataSource.getClass()));
+        factory.addAdvice(INSTANCE);
         return factory.getProxy();
     }
 
@@ -34,6 +38,12 @@ final class FencedDataSource implements MethodInterceptor {
         } catch (SQLException unsupported) {
             return false;
         }
+    }
+
+    private static boolean isExtensible(Class<?> type) {
+        boolean hasVisibleConstructor = Arrays.stream(type.getDeclaredConstructors())
+                .anyMatch(constructor -> !Modifier.isPrivate(constructor.getModifiers()));
+        return hasVisibleConstructor && !Modifier.isFinal(type.getModifiers());
     }
 
     @Override

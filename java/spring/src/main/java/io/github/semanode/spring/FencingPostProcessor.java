@@ -1,8 +1,12 @@
 package io.github.semanode.spring;
 
+import java.util.Set;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.boot.context.properties.bind.Bindable;
+import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.core.PriorityOrdered;
+import org.springframework.core.env.Environment;
 import org.springframework.util.ClassUtils;
 
 /**
@@ -12,6 +16,15 @@ import org.springframework.util.ClassUtils;
 final class FencingPostProcessor implements BeanPostProcessor, PriorityOrdered {
     private static final boolean HAS_HIBERNATE =
             isPresent("org.springframework.orm.jpa.JpaTransactionManager") && isPresent("org.hibernate.Session");
+
+    private final Set<String> unfencedDataSources;
+
+    /** It binds its property itself, because it is created before the bean of the properties can be. */
+    FencingPostProcessor(Environment environment) {
+        unfencedDataSources = Binder.get(environment)
+                .bind("sema.unfenced-data-sources", Bindable.setOf(String.class))
+                .orElseGet(Set::of);
+    }
 
     /** Other post-processors can depend on the DataSource, so this one must exist before them. */
     @Override
@@ -25,7 +38,10 @@ final class FencingPostProcessor implements BeanPostProcessor, PriorityOrdered {
         if (HAS_HIBERNATE) {
             JpaTransactionFence.attachTo(bean);
         }
-        return bean instanceof DataSource dataSource ? FencedDataSource.wrap(dataSource) : bean;
+        if (bean instanceof DataSource dataSource && !unfencedDataSources.contains(name)) {
+            return FencedDataSource.wrap(dataSource);
+        }
+        return bean;
     }
 
     private static boolean isPresent(String className) {

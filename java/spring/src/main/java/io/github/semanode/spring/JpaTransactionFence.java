@@ -12,10 +12,12 @@ import org.hibernate.Session;
 import org.hibernate.SessionFactory;
 import org.jspecify.annotations.Nullable;
 import org.springframework.orm.jpa.EntityManagerFactoryUtils;
+import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionExecution;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** Fences the transactions of Hibernate, whose caches could otherwise return data from before the lock. */
 final class JpaTransactionFence extends TransactionFence {
@@ -63,23 +65,53 @@ final class JpaTransactionFence extends TransactionFence {
      * Later transactions must not repeat that, because they save the changes that the method has made in between.
      */
     @Override
-    void enter(List<HeldLock> locks) {
+    void enter(TransactionExecution transaction, List<HeldLock> locks) {
         Session session = session();
         if (!session.getTransaction().isActive()) {
             throw new IllegalTransactionStateException("@Locked cannot check its token in a transaction that has"
                     + " completed: add @Transactional(propagation = REQUIRES_NEW), or set fence = false");
         }
+        boolean isInsideFencedMethod = Locks.fenced().size() > locks.size();
+        boolean followsFencedMethod =
+                !transaction.isNewTransaction() && fencedConnection().hasCheckedTransaction();
         session.setCacheRetrieveMode(CacheRetrieveMode.BYPASS);
-        if (session.getStatistics().getEntityCount() > 0) {
-            locks.forEach(lock -> CheckedTransaction.runUnchecked(() -> JpaFence.advance(session, lock.hold())));
+        use(FencedConnection::checkTokens);
+        if (isInsideFencedMethod || followsFencedMethod) {
+            session.flush(); // the pending changes were made after a token check
         }
-        checkTokens();
+        if (hasEntities(session)) {
+            refresh(session, locks);
+            use(FencedConnection::restoreIdleLimit);
+        }
+    }
+
+    /** Under SUPPORTS or NOT_SUPPORTED, the caller has an entity manager that no transaction of Spring uses. */
+    @Override
+    void afterEntry(List<HeldLock> locks) {
+        boolean isSeparate = !TransactionSynchronizationManager.isActualTransactionActive()
+                && TransactionSynchronizationManager.getResource(factory()) instanceof EntityManagerHolder holder
+                && holder.isSynchronizedWithTransaction();
+        if (isSeparate && hasEntities(session())) {
+            session().inTransaction(_ -> refresh(session(), locks));
+        }
     }
 
     @Override
     void begin(TransactionExecution transaction) {
         session().setCacheRetrieveMode(CacheRetrieveMode.BYPASS);
         super.begin(transaction);
+    }
+
+    private static boolean hasEntities(Session session) {
+        return session.getStatistics().getEntityCount() > 0;
+    }
+
+    private static void refresh(Session session, List<HeldLock> locks) {
+        if (session.isDirty()) {
+            throw new IllegalTransactionStateException("@Locked found entities that were changed without a lock, and"
+                    + " may be stale: change them in the locked method, or flush them first if no lock protects them");
+        }
+        locks.forEach(lock -> CheckedTransaction.runUnchecked(() -> JpaFence.advance(session, lock.hold())));
     }
 
     private Session session() {

@@ -39,7 +39,7 @@ final class LockedMethod {
         this.beanClass = beanClass;
         this.annotation = annotation;
         requireInterceptable(method);
-        requireFinishedResult(method, beanClass);
+        requireFinishedResult();
         templates = Stream.of(annotation.value())
                 .map(environment::resolveRequiredPlaceholders)
                 .map(NameTemplate::new)
@@ -62,6 +62,11 @@ final class LockedMethod {
 
     boolean fences() {
         return annotation.fence();
+    }
+
+    boolean isAsync() {
+        return AnnotatedElementUtils.hasAnnotation(method, Async.class)
+                || AnnotatedElementUtils.hasAnnotation(beanClass, Async.class);
     }
 
     Duration atMost() {
@@ -106,11 +111,9 @@ final class LockedMethod {
         }
     }
 
-    private static void requireFinishedResult(Method method, Class<?> beanClass) {
+    private void requireFinishedResult() {
         Class<?> result = method.getReturnType();
-        boolean isAsync = AnnotatedElementUtils.hasAnnotation(method, Async.class)
-                || AnnotatedElementUtils.hasAnnotation(beanClass, Async.class);
-        if (isAsync && Future.class.isAssignableFrom(result)) {
+        if (isAsync() && Future.class.isAssignableFrom(result)) {
             return; // the lock is taken on the executor's thread
         }
         boolean isDeferred = DEFERRED_RESULTS.stream().anyMatch(type -> type.isAssignableFrom(result))

@@ -1,17 +1,21 @@
 package io.github.semanode.spring;
 
+import java.lang.reflect.Method;
 import java.util.List;
 import org.jspecify.annotations.Nullable;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.NoSuchBeanDefinitionException;
 import org.springframework.beans.factory.NoUniqueBeanDefinitionException;
 import org.springframework.beans.factory.annotation.BeanFactoryAnnotationUtils;
+import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionManager;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.annotation.AnnotationTransactionAttributeSource;
 import org.springframework.transaction.annotation.TransactionManagementConfigurer;
+import org.springframework.transaction.event.TransactionPhase;
+import org.springframework.transaction.event.TransactionalEventListener;
 import org.springframework.transaction.interceptor.TransactionAttribute;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -31,31 +35,39 @@ final class MethodFence {
     MethodFence(BeanFactory beans, LockedMethod method) {
         var attributes = new AnnotationTransactionAttributeSource(/* publicMethodsOnly= */ false);
         TransactionAttribute attribute = attributes.getTransactionAttribute(method.method(), method.beanClass());
-        fence = TransactionFence.of(findManager(beans, attribute == null ? null : attribute.getQualifier()));
+        String qualifier = attribute == null ? null : attribute.getQualifier();
+        fence = TransactionFence.of(findManager(beans, qualifier, method.beanClass()));
         transactions = new TransactionTemplate(fence.manager());
         if (attribute != null && suspendsCaller(attribute)) {
             transactions.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
+        } else if (listensAfterCompletion(method.method()) && !method.isAsync()) {
+            throw new IllegalStateException("the listener would join a transaction that has completed: add"
+                    + " @Transactional(propagation = REQUIRES_NEW) or @Async, or set fence = false");
         }
     }
 
     /** Runs a method for which the locks have just been added to {@link Locks#fenced}. */
     @Nullable
     Object call(List<HeldLock> locks, Work method) throws Throwable {
-        TransactionStatus entry = transactions.execute(transaction -> storeTokens(transaction, locks));
-        Object result = method.call();
-        if (!entry.isNewTransaction() && !entry.isRollbackOnly()) {
-            entry.flush(); // the next locked method of this transaction would reject pending changes
+        transactions.executeWithoutResult(transaction -> storeTokens(transaction, locks));
+        fence.afterEntry(locks);
+        for (HeldLock lock : locks) {
+            lock.hold().check(); // the token check can have waited for an earlier holder's transaction
         }
-        return result;
+        return method.call();
     }
 
-    private TransactionStatus storeTokens(TransactionStatus transaction, List<HeldLock> locks) {
+    private void storeTokens(TransactionStatus transaction, List<HeldLock> locks) {
         if (TransactionSynchronizationManager.isCurrentTransactionReadOnly()) {
             throw new IllegalTransactionStateException("@Locked cannot check its token in the caller's read-only"
                     + " transaction: call the method outside it, use REQUIRES_NEW, or set fence = false");
         }
-        fence.enter(locks);
-        return transaction;
+        fence.enter(transaction, locks);
+    }
+
+    private static boolean listensAfterCompletion(Method method) {
+        var listener = AnnotatedElementUtils.findMergedAnnotation(method, TransactionalEventListener.class);
+        return listener != null && listener.phase() != TransactionPhase.BEFORE_COMMIT;
     }
 
     private static boolean suspendsCaller(TransactionAttribute attribute) {
@@ -65,9 +77,17 @@ final class MethodFence {
     }
 
     /** Returns the manager that {@code @Transactional} uses. */
-    private static TransactionManager findManager(BeanFactory beans, @Nullable String qualifier) {
+    private static TransactionManager findManager(BeanFactory beans, @Nullable String qualifier, Class<?> beanClass) {
         if (StringUtils.hasText(qualifier)) {
             return BeanFactoryAnnotationUtils.qualifiedBeanOfType(beans, TransactionManager.class, qualifier);
+        }
+        String classQualifier = BeanFactoryAnnotationUtils.getQualifierValue(beanClass);
+        if (StringUtils.hasText(classQualifier)) {
+            try {
+                return BeanFactoryAnnotationUtils.qualifiedBeanOfType(beans, TransactionManager.class, classQualifier);
+            } catch (NoSuchBeanDefinitionException expected) {
+                // The qualifier only identifies the bean itself.
+            }
         }
         var configurer =
                 beans.getBeanProvider(TransactionManagementConfigurer.class).getIfUnique();

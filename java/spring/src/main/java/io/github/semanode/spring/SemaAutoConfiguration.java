@@ -91,8 +91,8 @@ public final class SemaAutoConfiguration {
 
         @Bean
         @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
-        static FencingPostProcessor semaFencingPostProcessor() {
-            return new FencingPostProcessor();
+        static FencingPostProcessor semaFencingPostProcessor(Environment environment) {
+            return new FencingPostProcessor(environment);
         }
     }
 

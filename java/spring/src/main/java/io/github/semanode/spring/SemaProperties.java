@@ -18,6 +18,7 @@ import org.springframework.boot.context.properties.bind.DefaultValue;
  * @param serverName Name to verify in the nodes' certificates, instead of each endpoint's host.
  * @param tokenFile File that contains the access token. The client reads it again when it changes.
  * @param healthLock Name that the health indicator reads. The default is the constant start of a locked method's name.
+ * @param unfencedDataSources Names of the DataSource beans whose data no lock protects. They are left unchanged.
  * @param ttl How long other clients must wait for the lock of a method if this process dies.
  * @param waitLimit How long a locked method waits for its lock.
  * @param atMost Maximum hold time of a locked method.
@@ -31,6 +32,7 @@ record SemaProperties(
         @Nullable String serverName,
         @Nullable Path tokenFile,
         @Nullable String healthLock,
+        @Nullable List<String> unfencedDataSources,
         @DefaultValue(TTL) Duration ttl,
         @DefaultValue(WAIT_LIMIT) Duration waitLimit,
         @DefaultValue(AT_MOST) Duration atMost) {

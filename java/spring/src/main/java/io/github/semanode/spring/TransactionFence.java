@@ -18,6 +18,11 @@ import org.springframework.transaction.support.DefaultTransactionStatus;
  * wait for the first statement, by which time the transaction may have called another service.
  */
 abstract class TransactionFence implements TransactionExecutionListener {
+    @FunctionalInterface
+    interface Step {
+        void run(FencedConnection connection) throws SQLException;
+    }
+
     /** Returns the fence of a manager, or throws an exception that names the fix. */
     static TransactionFence of(TransactionManager manager) {
         if (manager instanceof ConfigurableTransactionManager configurable) {
@@ -44,15 +49,18 @@ abstract class TransactionFence implements TransactionExecutionListener {
     void validate() {
         DataSource dataSource = dataSource();
         if (dataSource == null || !FencedDataSource.isFenced(dataSource)) {
-            throw new IllegalStateException("the DataSource of its transaction manager is not a bean, so its writes"
-                    + " would not be fenced: declare it as a bean, or set fence = false");
+            throw new IllegalStateException("the pool of its transaction manager is not fenced: declare the pool as a"
+                    + " bean that is not in sema.unfenced-data-sources, or set fence = false");
         }
     }
 
     /** Prepares the current transaction for a method that has taken further locks. */
-    void enter(List<HeldLock> locks) {
-        checkTokens();
+    void enter(TransactionExecution transaction, List<HeldLock> locks) {
+        use(FencedConnection::checkTokens);
     }
+
+    /** Runs after {@link #enter}, when the thread is back in the caller's context. */
+    void afterEntry(List<HeldLock> locks) {}
 
     @Override
     public void afterBegin(TransactionExecution transaction, @Nullable Throwable beginFailure) {
@@ -71,16 +79,29 @@ abstract class TransactionFence implements TransactionExecutionListener {
     /** Prepares a transaction that has begun under a fenced lock. */
     void begin(TransactionExecution transaction) {
         if (!transaction.isReadOnly()) {
-            checkTokens();
+            use(FencedConnection::checkTokens);
         }
     }
 
-    final void checkTokens() {
+    final FencedConnection fencedConnection() {
         try {
-            connection().unwrap(FencedConnection.class).checkTokens();
+            return connection().unwrap(FencedConnection.class);
         } catch (SQLException e) {
-            throw new CannotCreateTransactionException("cannot check the token of a lock: " + e.getMessage(), e);
+            throw checkFailed(e);
         }
+    }
+
+    /** Runs a step of the check on the current transaction's connection. */
+    final void use(Step step) {
+        try {
+            step.run(fencedConnection());
+        } catch (SQLException e) {
+            throw checkFailed(e);
+        }
+    }
+
+    private static RuntimeException checkFailed(SQLException cause) {
+        return new CannotCreateTransactionException("cannot check the token of a lock: " + cause.getMessage(), cause);
     }
 
     /**

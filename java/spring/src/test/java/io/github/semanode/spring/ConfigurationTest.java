@@ -72,7 +72,7 @@ class ConfigurationTest {
     void propertiesSetTheDefaultsOfTheAnnotation() {
         Node.runner()
                 .withBean(Invoices.class)
-                .withPropertyValues("sema.at-most=1s")
+                .withPropertyValues("sema.at-most=5s")
                 .run(context -> {
                     context.getBean(Invoices.class).run(1, () -> {
                         Node.awaitCondition(() -> !Locks.current().isHeld());
@@ -103,7 +103,7 @@ class ConfigurationTest {
         var described = Pattern.compile("\"name\": \"sema\\.([a-z-]+)\",\\s+\"type\": [^\n]+\\s+\"description\"");
         assertThat(described.matcher(metadata).results().map(match -> match.group(1)))
                 .containsExactlyInAnyOrder(
-                        "endpoints ca certificate key server-name token-file health-lock ttl wait-limit at-most"
+                        "endpoints ca certificate key server-name token-file health-lock unfenced-data-sources ttl wait-limit at-most"
                                 .split(" "));
     }
 

@@ -26,9 +26,12 @@ import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.annotation.EnableTransactionManagement;
 
 /** The wrapper of the DataSource, and applications that configure their own. */
 class DataSourceTest {
+    /** Its annotation registers the advisor of transactions before that of the starter. */
+    @EnableTransactionManagement
     static class OwnManager {
         @Bean
         PlatformTransactionManager transactionManager(EntityManagerFactory factory) {
@@ -50,6 +53,22 @@ class DataSourceTest {
         DataSource lazy(HikariDataSource pool) {
             return new LazyConnectionDataSourceProxy(pool);
         }
+    }
+
+    static class Router extends DriverManagerDataSource {}
+
+    @Test
+    void aliasSharesTheTransactionsOfItsDataSource() {
+        DataSource pool = App.shared(App.Stack.JDBC_POSTGRES).dataSource();
+        assertThat(fenced(pool)).isSameAs(pool);
+    }
+
+    @Test
+    void dataSourceKeepsAClassThatIsNotPublic() {
+        Node.runner()
+                .withBean(Router.class)
+                .run(context -> assertThat(FencedDataSource.isFenced(context.getBean(Router.class)))
+                        .isTrue());
     }
 
     @Test
@@ -110,6 +129,7 @@ class DataSourceTest {
     @Test
     void fencesAManagerOfTheApplication() {
         try (App app = new App(App.Stack.JPA_POSTGRES, List.of(OwnManager.class))) {
+            app.methods.reading(1, () -> assertThat(app.database.storedToken()).isPositive());
             assertFenced(app);
         }
     }

@@ -49,6 +49,13 @@ final class Database {
         return direct.queryForObject("SELECT coalesce(max(token), 0) FROM sema_fence", long.class);
     }
 
+    boolean hasBlockedCheck() {
+        String statements = server == Server.MYSQL
+                ? "information_schema.processlist WHERE db = database() AND info LIKE 'INSERT%UNHEX%'"
+                : "pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
+        return direct.queryForObject("SELECT count(*) > 0 FROM " + statements, boolean.class);
+    }
+
     /** Acts as a later holder of an account that has committed its check. */
     void overtake(long id) {
         String onConflict = server == Server.MYSQL ? "ON DUPLICATE KEY UPDATE" : "ON CONFLICT (resource) DO UPDATE SET";

@@ -7,6 +7,7 @@ import static org.springframework.transaction.annotation.Propagation.REQUIRES_NE
 import static org.springframework.transaction.annotation.Propagation.SUPPORTS;
 
 import io.github.semanode.Hold;
+import io.github.semanode.LockLostException;
 import io.github.semanode.StaleTokenException;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
@@ -18,6 +19,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
@@ -79,6 +81,22 @@ class FencingTest {
         assertRejected(() -> methods.transfer(1, 2, this::pay));
         assertRejected(() -> app.transaction(() -> methods.around(2, this::pay)));
         assertThat(Node.isHeld("account/2")).isFalse();
+    }
+
+    @Test
+    void methodDoesNotRunIfItsLockEndsDuringTheCheck() throws Exception {
+        FutureTask<Void> call = new FutureTask<>(() -> methods.expiring(1, this::pay), null);
+        try (Connection earlier = database.direct.getDataSource().getConnection();
+                Statement statement = earlier.createStatement()) {
+            earlier.setAutoCommit(false);
+            statement.execute("INSERT INTO sema_fence (resource, token) VALUES ('account/1', 1)");
+            Thread.startVirtualThread(call);
+            Node.awaitCondition(() -> database.hasBlockedCheck() || call.isDone());
+            Node.awaitCondition(() -> !Node.isHeld("account/1"));
+            earlier.rollback();
+        }
+        assertThatThrownBy(call::get).hasCauseInstanceOf(LockLostException.class);
+        assertThat(charges).hasValue(0);
     }
 
     @Test

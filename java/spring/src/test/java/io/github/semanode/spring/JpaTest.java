@@ -3,7 +3,6 @@ package io.github.semanode.spring;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.github.semanode.InvalidRequestException;
 import io.github.semanode.StaleTokenException;
 import jakarta.persistence.CacheRetrieveMode;
 import jakarta.persistence.EntityManager;
@@ -14,6 +13,7 @@ import org.junit.jupiter.params.ParameterizedClass;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.IllegalTransactionStateException;
+import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 @ParameterizedClass
@@ -57,6 +57,36 @@ class JpaTest {
     }
 
     @Test
+    void refreshesTheEntitiesOfACallerWithoutATransaction() {
+        EntityManager entityManager = app.context.getBean(EntityManager.class);
+        app.transaction(Propagation.SUPPORTS, () -> {
+            entityManager.find(Account.class, 1L);
+            app.database.direct.update("UPDATE account SET balance = 10 WHERE id = 1");
+            app.methods.around(1, () -> {
+                Account account = entityManager.find(Account.class, 1L);
+                account.balance++;
+                accounts.save(account);
+            });
+        });
+        assertThat(app.database.total()).isEqualTo(11);
+    }
+
+    @Test
+    void innerMethodKeepsTheChangesOfTheOuterOne() {
+        app.methods.inTransaction(1, () -> {
+            find(1).balance++;
+            app.methods.inTransaction(2, () -> find(2).balance++);
+        });
+        inView(() -> app.methods.around(1, () -> {
+            Account account = find(1);
+            account.balance++;
+            app.methods.inTransaction(2, () -> find(2).balance++);
+            accounts.save(account);
+        }));
+        assertThat(app.database.total()).isEqualTo(4);
+    }
+
+    @Test
     void savesAChangeThatWasMadeBetweenTransactions() {
         inView(() -> app.methods.around(1, () -> {
             Account account = find(1);
@@ -95,8 +125,12 @@ class JpaTest {
                     find(1).balance++;
                     app.methods.around(1, app::write);
                 }))
-                .isInstanceOf(InvalidRequestException.class)
-                .hasMessageContaining("pending changes");
+                .hasMessageContaining("changed without a lock");
+        assertThatThrownBy(() -> app.transaction(() -> {
+                    find(1).balance++;
+                    app.methods.around(1, app::write);
+                }))
+                .hasMessageContaining("flush them first");
         assertThat(app.database.total()).isZero();
     }
 

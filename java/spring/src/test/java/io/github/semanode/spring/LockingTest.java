@@ -78,7 +78,7 @@ class LockingTest {
             work.execute();
         }
 
-        @Locked(value = "short", fence = false, atMost = "1s")
+        @Locked(value = "short", fence = false, atMost = "5s")
         public void limited(Methods.Action work) throws Exception {
             work.execute();
         }

@@ -55,12 +55,17 @@ class Methods {
         work.run();
     }
 
+    @Locked(value = "account/#{#id}", ttl = "2s", atMost = "1s")
+    public void expiring(long id, Action work) {
+        work.run();
+    }
+
     @Locked(value = "account/#{#id}", fence = false)
     public void unfenced(long id, Action work) {
         work.run();
     }
 
-    @Locked(value = "provider", fence = false, ttl = "1s", atMost = "1s")
+    @Locked(value = "provider", fence = false, ttl = "3s", atMost = "3s")
     public void charge(Action work) {
         work.run();
     }

@@ -7,6 +7,7 @@ import java.util.concurrent.Flow;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
+import org.springframework.beans.factory.annotation.Qualifier;
 import org.springframework.beans.factory.config.BeanDefinitionCustomizer;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
 import org.springframework.context.annotation.Bean;
@@ -14,7 +15,9 @@ import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.scheduling.annotation.Async;
 import org.springframework.transaction.TransactionManager;
+import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.annotation.Transactional;
+import org.springframework.transaction.event.TransactionalEventListener;
 
 /** What cannot work stops the application at its start. */
 @SuppressWarnings({"UnusedMethod", "MethodCanBeStatic"})
@@ -70,6 +73,19 @@ class StartTest {
         @Locked("a")
         @Transactional("second")
         public void work() {}
+    }
+
+    @Qualifier("second")
+    static class QualifiedClass {
+        @Locked("a")
+        public void work() {}
+    }
+
+    static class Listener {
+        @Locked("a")
+        @TransactionalEventListener
+        @Transactional(transactionManager = "second", propagation = Propagation.SUPPORTS)
+        public void work(String event) {}
     }
 
     static class TwoManagers {
@@ -139,7 +155,7 @@ class StartTest {
                         .withBean(
                                 TransactionManager.class,
                                 () -> new JdbcTransactionManager(new DriverManagerDataSource())),
-                "declare it as a bean");
+                "declare the pool as a bean");
     }
 
     @Test
@@ -147,6 +163,26 @@ class StartTest {
         ApplicationContextRunner twoManagers = runner.withUserConfiguration(TwoManagers.class);
         assertFails(twoManagers.withBean(Fenced.class), "make one @Primary, or name it in @Transactional");
         twoManagers.withBean(Qualified.class).run(context -> assertThat(context).hasNotFailed());
+    }
+
+    @Test
+    void qualifierOfTheClassSelectsTheManager() {
+        runner.withUserConfiguration(TwoManagers.class)
+                .withBean(QualifiedClass.class)
+                .run(context -> assertThat(context).hasNotFailed());
+    }
+
+    @Test
+    void rejectsAListenerThatWouldJoinACompletedTransaction() {
+        assertFails(
+                runner.withUserConfiguration(TwoManagers.class).withBean(Listener.class),
+                "add @Transactional(propagation = REQUIRES_NEW)");
+    }
+
+    @Test
+    void rejectsAManagerWhosePoolIsUnfenced() {
+        ApplicationContextRunner unfenced = runner.withPropertyValues("sema.unfenced-data-sources=other,dataSource");
+        assertFails(unfenced.withUserConfiguration(TwoManagers.class).withBean(Qualified.class), "is not fenced");
     }
 
     private static void assertFails(ApplicationContextRunner runner, String message) {
