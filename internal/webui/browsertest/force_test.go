@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/semanode/sema/access"
@@ -69,6 +70,13 @@ func startUI(t *testing.T, semanode, endpoint string, token access.Token) (addre
 	t.Helper()
 	cmd := exec.Command(semanode, "ui", "--no-browser", "--endpoints", endpoint)
 	cmd.Env = append(os.Environ(), "SEMANODE_AUTH_TOKEN="+string(token))
+	address, _ = runUI(t, cmd)
+	return address
+}
+
+// runUI starts a command line of "semanode ui". It returns the printed address, and a function that kills the command.
+func runUI(t *testing.T, cmd *exec.Cmd) (address string, stop func()) {
+	t.Helper()
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -77,17 +85,18 @@ func startUI(t *testing.T, semanode, endpoint string, token access.Token) (addre
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
+	stop = sync.OnceFunc(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait() // it was killed
 	})
+	t.Cleanup(stop)
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		if address = strings.TrimSpace(lines.Text()); strings.HasPrefix(address, "http://") {
-			return address
+			return address, stop
 		}
 	}
 	t.Fatal("semanode ui prints no address")
-	return ""
+	return "", stop
 }
 
 // executable returns $SEMANODE, or builds semanode if that is not set.

@@ -13,7 +13,8 @@ import (
 // port, and would otherwise act with the permissions of the user who runs the command.
 //
 // The secret must not appear in a command line, which all users can read. So the browser is started
-// with a one-time code, which the web UI exchanges for the secret.
+// with a one-time code, which the web UI exchanges for the secret at /secret. That path also accepts
+// the secret itself, so that a new tab can check the secrets that it finds in other tabs.
 type uiAuth struct {
 	next   http.Handler
 	secret string
@@ -31,12 +32,13 @@ func newUIAuth(next http.Handler) *uiAuth {
 
 func (d *uiAuth) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	presented := r.Header.Get("Sema-Secret")
+	hasSecret := subtle.ConstantTimeCompare([]byte(presented), []byte(d.secret)) == 1
 	switch {
 	case r.URL.Path == "/" || strings.HasPrefix(r.URL.Path, "/page/"):
 		d.next.ServeHTTP(w, r)
-	case r.URL.Path == "/secret" && d.redeemCode(presented):
+	case r.URL.Path == "/secret" && d.redeemCode(presented), r.URL.Path == "/secret" && hasSecret:
 		writeJSON(w, http.StatusOK, map[string]string{"secret": d.secret})
-	case subtle.ConstantTimeCompare([]byte(presented), []byte(d.secret)) != 1:
+	case !hasSecret:
 		w.Header().Set("WWW-Authenticate", "Sema-Secret")
 		writeJSON(w, http.StatusUnauthorized, map[string]any{"error": map[string]string{"code": "NO_SECRET",
 			"message": "Open the full URL that “semanode ui” printed, including the part after the #."}})
