@@ -38,6 +38,7 @@ func (a ago) MarshalText() ([]byte, error) {
 type scene struct {
 	status     object
 	semaphores []object
+	limits     []object
 	ended      []object
 	history    object
 	ranking    object
@@ -73,6 +74,7 @@ func (s scene) serve(t *testing.T) string {
 		}
 		respond(200, found)(w, r)
 	})
+	mux.Handle("GET /v1/limits", respond(200, object{"limits": append([]object{}, s.limits...)}))
 	mux.Handle("GET /v1/history", respond(200, s.history))
 	mux.Handle("GET /v1/history/top", respond(200, s.ranking))
 	mux.Handle("GET /v1/deadlocks", respond(200, object{"deadlocks": append([]object{}, s.deadlocks...)}))

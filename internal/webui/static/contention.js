@@ -30,8 +30,8 @@ export async function showContention(from, signal) {
     /** @param {Usage} usage */
     const total = (usage) => (by === 'expired' ? usage.expired : parseDuration(by === 'held' ? usage.held : usage.waited));
     const highest = Math.max(...names.map(total));
-    const { at, since, until, owner } = from;
-    byID('ranking').replaceChildren(...names.map((usage) => createRow(usage, total(usage) / highest || 0, { at, since, until, owner })));
+    const { at, since, until, owner, token } = from;
+    byID('ranking').replaceChildren(...names.map((usage) => createRow(usage, total(usage) / highest || 0, { at, since, until, owner, token })));
     drawCoverage(coverage, Boolean(params.stale));
     isEmpty = names.length === 0;
     if (isEmpty) {

@@ -35,6 +35,11 @@ export const commas = (items) => items.flatMap((item, i) => (i > 0 ? [', ', item
 /** @param {number} n @param {string} noun in the singular */
 export const plural = (n, noun) => `${n.toLocaleString()} ${noun}${n === 1 ? '' : 's'}`;
 
+/** Returns a text such as " with prefix “a/” matching “b”". @param {string} prefix @param {string} search */
+export function filtersText(prefix, search) {
+  return (prefix ? ` with prefix “${readable(prefix)}”` : '') + (search ? ` matching “${readable(search)}”` : '');
+}
+
 /**
  * Creates a table cell. Explicit roles keep the table semantics on narrow screens, where cells are blocks.
  * @param {string} className

@@ -3,8 +3,9 @@
 
 import { get, hiddenName } from './api.js';
 import { byID, cell, commas, element, isolated, plural, readable, tableRow } from './dom.js';
+import { limitText } from './limits.js';
 import { drawCoverage, parameters, read, run } from './query.js';
-import { nameLink, usageLink } from './route.js';
+import { link, nameLink, usageLink } from './route.js';
 import { mode, requestedMode } from './table.js';
 import { now, parseDuration, preciseDuration, timestamp } from './time.js';
 import { drawTimeline } from './timeline.js';
@@ -225,11 +226,12 @@ function summarySpan(summary) {
 }
 
 /** @param {Semaphore} semaphore @param {Waiter} waiter @param {number} asOf @returns {Span} */
-function waiterSpan({ name }, waiter, asOf) {
+function waiterSpan({ name, limit }, waiter, asOf) {
   const { owner, since, position } = waiter;
   const requested = Date.parse(since);
   const ended = Math.max(asOf, requested);
+  const cause = limit ? [element('small', 'limit', link({ view: 'limits', prefix: name }, `${limitText(limit)} by `, isolated(limit.owner)))] : [];
   const row = createRow([nameLink(name)], [isolated(owner)], preciseDuration(ended - requested), '', '',
-    [element('span', 'outcome waiting', 'still waiting'), element('small', '', `position ${position}`), element('small', '', requestedMode(waiter))]);
+    [element('span', 'outcome waiting', 'still waiting'), element('small', '', `position ${position}`), element('small', '', requestedMode(waiter)), ...cause]);
   return { lanes: [name], kind: 'waiting', label: owner, title: `${readable(owner)}: waiting since ${timestamp(requested)}, ${requestedMode(waiter)}`, requested, granted: ended, ended, row };
 }

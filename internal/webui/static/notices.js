@@ -4,6 +4,7 @@
 import { throughCommand } from './api.js';
 import { isCutOff } from './deadlocks.js';
 import { byID, element, setText, syncChildren } from './dom.js';
+import { limits } from './limits.js';
 import { hasInvalidEscape } from './route.js';
 
 /** @import { Refusal } from './api.js' */
@@ -54,7 +55,7 @@ export function drawNotices(nodes, semaphores) {
   byID('connection').className = className;
   setText(byID('connection'), text);
   const escapes = hasInvalidEscape() ? 'A percent-escape in the URL is not valid UTF-8, and was replaced with “\ufffd”. Correct the filter.' : '';
-  const notices = new Set([statusProblem(nodes), listProblem(semaphores), ...nodes.warnings, escapes].filter(Boolean));
+  const notices = new Set([statusProblem(nodes), listProblem(semaphores), listProblem(limits), ...nodes.warnings, escapes].filter(Boolean));
   syncChildren(byID('notices'), [...notices], (notice) => notice, (notice) => element('p', 'notice', notice), () => {});
 }
 
@@ -76,5 +77,5 @@ function statusProblem(nodes) {
   return 'This node cannot reach the leader, so the locks shown may be out of date. If this lasts, use another node.';
 }
 
-/** Omits the errors that only repeat an outage. @param {Semaphores} semaphores */
+/** Omits the errors that only repeat an outage. @param {{refusal: Refusal | null}} list */
 const listProblem = ({ refusal }) => (refusal && !refusal.isOutage ? explain(refusal) : '');

@@ -2,11 +2,12 @@
 // The dialog that confirms a revocation or a forced release, and follows a revocation until the lock has ended.
 
 import { get, post, Refusal } from './api.js';
-import { byID, readable, setText } from './dom.js';
+import { byID, element, isolated, readable, setText, syncChildren } from './dom.js';
 import { sinceRenewal, ttlOf } from './lease.js';
+import { isPause, limitOf, limitText } from './limits.js';
 import { between, duration, lastLeaseEnd, timestamp } from './time.js';
 
-/** @import { Holder, Semaphore } from './api.js' */
+/** @import { Holder, Limit, Semaphore } from './api.js' */
 
 const dialog = byID('release');
 const confirm = byID('release-confirm');
@@ -15,8 +16,9 @@ const gone = 'This holder no longer holds the lock.';
 
 let shown = new AbortController(); // keeps late responses out of the dialog for another lock
 
-/** Acts only on this holder's token, even if the lock changes hands meanwhile. @param {string} name @param {Holder} holder @param {boolean} force */
-export function askToEnd(name, holder, force) {
+/** Acts only on this holder's token, even if the lock changes hands meanwhile. @param {Semaphore} lock @param {Holder} holder @param {boolean} force */
+export function askToEnd(lock, holder, force) {
+  const { name } = lock;
   shown.abort();
   shown = new AbortController();
   const { signal } = shown;
@@ -36,6 +38,7 @@ export function askToEnd(name, holder, force) {
   setText(confirm, force ? 'Force release' : 'Revoke');
   setText(progress, '');
   showLease(holder);
+  showLimits(lock, holder);
   offerAction(true);
   dialog.showModal();
   dialog.scrollTop = 0; // the focus on a button has scrolled past the facts
@@ -61,16 +64,40 @@ function showLease(holder) {
   setText(byID('release-revoked'), isRevoked ? `This lock is already revoked, and ends by ${timestamp(lastLeaseEnd(holder, holder.expiresAt ?? ''))}. Another revocation can only shorten its grace period.` : '');
 }
 
+/** Displays the limits of all names of a holder, and what a forced release then allows. @param {Semaphore} lock @param {Holder} holder */
+function showLimits(lock, { also = [] }) {
+  const parts = [lock, ...also.map(({ name }) => ({ name, limit: limitOf(name) }))];
+  const limits = parts.flatMap(({ name, limit }) => (limit ? [{ ...limit, name }] : []));
+  /** @param {typeof limits[0]} limit */
+  const create = (limit) => element('div', 'limit', isolated(limit.name), ` is ${limitText(limit)} by `, isolated(limit.owner));
+  syncChildren(byID('release-limits'), limits, (limit) => JSON.stringify(limit), create, () => {});
+  byID('release-limits').hidden = byID('release-limits-title').hidden = limits.length === 0;
+  setText(byID('release-effect'), `${effectText(limits, parts.length)}, even if this holder is still working.`);
+}
+
+/** @param {Limit[]} limits @param {number} names how many the holder has */
+function effectText(limits, names) {
+  const paused = limits.filter(isPause).length;
+  if (paused === names) {
+    return 'Another client can acquire the lock as soon as the pause ends';
+  }
+  if (paused > 0) {
+    return 'Another client can immediately acquire the names that are not paused';
+  }
+  return limits.length > 0 ? 'If the limit allows it, another client can acquire the lock immediately' : 'Another client can acquire the lock immediately';
+}
+
 /**
- * Updates the last renewal while the dialog is open. An outdated one would make a running holder look stopped.
+ * Updates the last renewal and the limits while the dialog is open. An outdated renewal would make a running holder look stopped.
  * @param {string} name @param {string} token @param {AbortSignal} signal
  */
 async function followLease(name, token, signal) {
   for (; dialog.open && !signal.aborted; await pause()) {
     try {
-      const holder = await findHolder(name, token, signal);
+      const { lock, holder } = await findHolder(name, token, signal);
       if (holder) {
         showLease(holder);
+        showLimits(lock, holder);
       } else {
         showGone();
       }
@@ -93,11 +120,11 @@ function showGone() {
 
 const pause = () => new Promise((resolve) => setTimeout(resolve, 1000));
 
-/** Returns the current state of a holder, unless its lock has ended. @param {string} name @param {string} token @param {AbortSignal} signal */
+/** Returns the current state of a name and, unless its lock has ended, of a holder. @param {string} name @param {string} token @param {AbortSignal} signal */
 async function findHolder(name, token, signal) {
-  const { holders } = /** @type {Semaphore} */ ((await get('v1/get', { name }, signal)).body);
+  const lock = /** @type {Semaphore} */ ((await get('v1/get', { name }, signal)).body);
   signal.throwIfAborted();
-  return holders.find((h) => h.holderToken === token); // the oldest are listed, so a holder cannot drop out
+  return { lock, holder: lock.holders.find((h) => h.holderToken === token) }; // the oldest are listed, so a holder cannot drop out
 }
 
 /** @param {string} name @param {string} token @param {boolean} force @param {AbortSignal} signal */
@@ -112,7 +139,7 @@ async function end(name, token, force, signal) {
     await (force ? dialog.close() : follow(name, token, signal));
   } catch (error) {
     if (!signal.aborted) {
-      showFailure(error instanceof Refusal ? error : new Refusal('', String(error)), force);
+      showFailure(Refusal.from(error), force);
     }
   }
 }
@@ -137,7 +164,7 @@ async function follow(name, token, signal) {
   for (let done = false; !done && dialog.open; await pause()) {
     let text = '';
     try {
-      const holder = await findHolder(name, token, signal);
+      const { holder } = await findHolder(name, token, signal);
       if (!holder) {
         [done, text] = [true, 'Done. This holder no longer holds the lock.'];
       } else if (holder.finished) {
