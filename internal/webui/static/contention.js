@@ -2,7 +2,8 @@
 // The contention view: names ranked by wait time, hold time or expiries.
 
 import { byID, cell, element, markSorted, plural, tableRow } from './dom.js';
-import { drawCoverage, parameters, read, run } from './query.js';
+import { drawCoverage, parameters, read } from './query.js';
+import { run } from './query-status.js';
 import { navigate, route, urlOf, usageLink } from './route.js';
 import { now, parseDuration, preciseDuration, timestamp } from './time.js';
 

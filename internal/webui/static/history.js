@@ -4,7 +4,8 @@
 import { get, hiddenName } from './api.js';
 import { byID, cell, commas, element, isolated, plural, readable, tableRow } from './dom.js';
 import { limitText } from './limits.js';
-import { drawCoverage, parameters, read, run } from './query.js';
+import { drawCoverage, parameters, read } from './query.js';
+import { run } from './query-status.js';
 import { link, nameLink, usageLink } from './route.js';
 import { mode, requestedMode } from './table.js';
 import { now, parseDuration, preciseDuration, timestamp } from './time.js';

@@ -27,7 +27,7 @@ const commandCauses = new Map([
 ]);
 
 /** @param {Refusal} refusal */
-const explain = ({ code, message }) => (throughCommand ? commandCauses : nodeCauses).get(code) ?? message;
+export const explain = ({ code, message }) => (throughCommand ? commandCauses : nodeCauses).get(code) ?? message;
 
 /** Returns why the locks may be out of date, or "" if there is no outage. @param {Nodes} nodes */
 export const outageOf = (nodes) => nodes.outage || (isCutOff() ? 'Leader unreachable' : '');
@@ -39,6 +39,9 @@ function connectionState(nodes, semaphores) {
   }
   if (outageOf(nodes)) {
     return ['lost', outageOf(nodes)];
+  }
+  if (!semaphores.visible && nodes.known) { // the other views have no live updates
+    return ['live', 'Connected'];
   }
   if (semaphores.followed) {
     return ['live', 'Live'];

@@ -3,6 +3,7 @@
 
 import { get, Refusal } from './api.js';
 import { byID, element, setText } from './dom.js';
+import { markStale, run } from './query-status.js';
 import { amend, hasInvalidEscape, navigate, route, urlOf } from './route.js';
 import { now, timestamp, zone, zoneName } from './time.js';
 
@@ -99,24 +100,6 @@ export async function read(path, params, signal) {
   }
 }
 
-/** Runs a query and displays its progress or failure. @param {AbortSignal} signal @param {() => Promise<string>} query returns the status */
-export async function run(signal, query) {
-  const status = byID('query-status');
-  status.className = '';
-  setText(status, 'Loading…');
-  try {
-    const text = await query();
-    signal.throwIfAborted();
-    setText(status, text);
-  } catch (error) {
-    if (!signal.aborted) {
-      status.className = 'notice';
-      const unreachable = error instanceof Refusal && error.code === 'UNREACHABLE';
-      setText(status, unreachable ? 'The server did not respond. Search again to retry.' : /** @type {Error} */ (error).message);
-    }
-  }
-}
-
 const gapReasons = new Map([
   ['retention', 'older records were deleted'],
   ['snapshot', 'the node caught up from a snapshot'],
@@ -140,6 +123,9 @@ export function drawCoverage({ node, gaps, rules }, stale) {
   byID('gaps-notice').hidden = gaps.length === 0;
   byID('gaps').replaceChildren(...gaps.map((gap) => element('li', '', gapText(gap))));
   byID('stale').hidden = !stale;
+  if (stale) {
+    markStale();
+  }
   setText(byID('rules-title'), `What node ${node} records`);
   byID('rules').replaceChildren(...rules.map((rule) => element('li', '', rule)));
 }
