@@ -33,7 +33,7 @@ export async function showHistory(from, signal) {
   let isEmpty = false;
   byID('history').hidden = true;
   await run(signal, async () => {
-    const results = new Results(parameters(from), Boolean(from.at), signal);
+    const results = new Results(parameters(from), signal);
     byID('older').onclick = () => results.loading || run(signal, () => results.loadMore());
     const status = await results.loadMore();
     isEmpty = results.isEmpty;
@@ -57,13 +57,11 @@ class Results {
   /** @type {Map<string, number>} by name */
   #unloadedWaiters = new Map();
   #params;
-  #heldAt;
   #signal;
 
-  /** @param {Record<string, string>} params @param {boolean} heldAt whether “Held at” set the period @param {AbortSignal} signal */
-  constructor(params, heldAt, signal) {
+  /** @param {Record<string, string>} params @param {AbortSignal} signal */
+  constructor(params, signal) {
     this.#params = params;
-    this.#heldAt = heldAt;
     this.#signal = signal;
   }
 
@@ -151,7 +149,6 @@ class Results {
       spans.at(-1)?.row.focus();
     }
     drawTimeline(spans, [...this.#gaps.values()], {
-      heldAt: this.#heldAt,
       since: Date.parse(since),
       until: Date.parse(until),
       more: Boolean(pageToken),

@@ -15,7 +15,7 @@ import { now, timestamp } from './time.js';
  * @typedef {{lanes: string[], kind: string, label: string, title: string, requested: number, granted: number,
  *   ended: number, blocked?: number, count?: number, row: HTMLElement}} Span
  * @typedef {{from: number, to: number}} Period
- * @typedef {{heldAt: boolean, since: number, until: number, more: boolean, unloadedWaiters: Map<string, number>}} Scope
+ * @typedef {{since: number, until: number, more: boolean, unloadedWaiters: Map<string, number>}} Scope
  *   the times are NaN if they are not set
  */
 
@@ -30,8 +30,7 @@ export function drawTimeline(spans, gaps, scope) {
   }
   const ends = spans.filter(hasEnded).map(({ ended }) => ended);
   const loadedFrom = scope.more ? Math.min(...ends) : -Infinity; // locks are loaded in descending order of their end
-  const marked = scope.heldAt && scope.until - scope.since < 60_000;
-  const period = periodOf(spans, scope, loadedFrom, marked);
+  const period = periodOf(spans, scope, loadedFrom);
   /** @type {Map<string, Span[]>} */
   const lanes = new Map();
   for (const span of spans) {
@@ -42,9 +41,6 @@ export function drawTimeline(spans, gaps, scope) {
   const bands = gaps.map((gap) => ({ kind: 'gap', title: gapText(gap), from: gap.from ? Date.parse(gap.from) : -Infinity, to: Date.parse(gap.to) }));
   if (ends.length > 0) {
     bands.push({ kind: 'unloaded', title: 'Not loaded yet', from: -Infinity, to: loadedFrom });
-  }
-  if (marked && (scope.since > period.from || scope.until < period.to - 1000)) { // unless it would cover the whole chart
-    bands.push({ kind: 'moment', title: timestamp(scope.since), from: scope.since, to: scope.until });
   }
   const visible = bands.filter(({ from, to }) => from <= period.to && to >= period.from);
   /** Ranks a name whose only lock is still held last. @param {Span[]} lane */
@@ -79,20 +75,16 @@ const hasEnded = ({ kind }) => kind !== 'held' && kind !== 'waiting';
  * Returns the requested period, or the part of it that is loaded. Where the request is open, the locks that have ended
  * set the period, so that a lock that has been held for days does not squeeze them into the right edge.
  * @param {Span[]} spans @param {Scope} scope @param {number} loadedFrom
- * @param {boolean} marked whether the request is for a moment, whose locks are shown from start to end
  */
-function periodOf(spans, { since, until }, loadedFrom, marked) {
+function periodOf(spans, { since, until }, loadedFrom) {
   const last = Math.max(...spans.map(({ ended }) => ended));
   const end = Math.min(last, until || Infinity);
   if (loadedFrom <= end && loadedFrom > (since || -Infinity)) {
     const margin = Math.max((end - loadedFrom) / 25, 20);
     return { from: loadedFrom - margin, to: end + margin / 2 };
   }
-  const first = Math.min(...(spans.some(hasEnded) && !marked ? spans.filter(hasEnded) : spans).map(({ requested }) => requested));
-  const margin = Math.max((last - first) / 50, 500);
-  if (marked) {
-    return { from: Math.min(first, since) - margin, to: Math.max(last, until) + margin };
-  }
+  const first = Math.min(...(spans.some(hasEnded) ? spans.filter(hasEnded) : spans).map(({ requested }) => requested));
+  const margin = Math.max((end - first) / 50, 500);
   const from = since || first - margin;
   return { from, to: Math.max(since || until ? Math.min(until || Infinity, Math.max(now(), last)) : last + margin, from + 1000) };
 }
@@ -118,6 +110,7 @@ function createBar({ part, span, left, right }, detached, period, width) {
   const made = element('div', classes[part], labeled ? isolated(span.label) : '');
   made.title = span.title;
   made.classList.toggle('earlier', part === 'lock' && span.granted < period.from);
+  made.classList.toggle('later', part === 'lock' && hasEnded(span) && span.ended > period.to);
   made.addEventListener('click', () => span.row.focus());
   place(made, left / width, right / width);
   return made;
