@@ -23,9 +23,19 @@ export function urlOf(to) {
   return query ? `?${query}` : location.pathname;
 }
 
-/** Changes parameters of the current view without adding a browser history entry. @param {Route} changes */
+/**
+ * Changes parameters of the current view without adding a browser history entry.
+ * @param {Record<string, string | string[]>} changes a list repeats its parameter
+ */
 export function amend(changes) {
-  history.replaceState(null, '', urlOf({ ...route(), ...changes }));
+  const query = new URLSearchParams(location.search);
+  for (const [name, value] of Object.entries(changes)) {
+    query.delete(name);
+    for (const one of [value].flat().filter(Boolean)) {
+      query.append(name, one);
+    }
+  }
+  history.replaceState(null, '', String(query) ? `?${query}` : location.pathname);
 }
 
 /** @param {string} url */
@@ -62,7 +72,7 @@ export function linkToExpired(anchor, expired, { prefix = '', search = '' }) {
 export const nameLink = (name) => (name === hiddenName ? isolated(name) : link(historyOf(name), isolated(name)));
 
 /** Returns a link to the holders of a name, unless the user may not read the name. @param {string} name */
-export const lockLink = (name) => (name === hiddenName ? isolated(name) : link({ prefix: name, expand: 'true' }, isolated(name)));
+export const lockLink = (name) => (name === hiddenName ? isolated(name) : link({ prefix: name, open: name }, isolated(name)));
 
 /** Returns a link to the history of the name or prefix of a total. @param {Usage} usage @param {Route} [filters] */
 export function usageLink({ name, prefix }, filters = {}) {

@@ -2,22 +2,18 @@
 // The parts that the rows of locks and of groups share.
 
 import { cell, element, isolated } from './dom.js';
+import { toggleExpanded } from './expanded.js';
 import { Count } from './tally.js';
 import { duration, now } from './time.js';
 
 /** @import { Mark } from './tally.js' */
-
-/** @type {Set<string>} the names and prefixes whose details are shown */
-export const expanded = new Set();
 
 /** Creates the button that shows or hides a row's details. @param {string} name @param {() => void} redraw */
 export function createToggle(name, redraw) {
   const toggle = element('button', 'toggle', isolated(name));
   toggle.type = 'button';
   toggle.addEventListener('click', () => {
-    if (!expanded.delete(name)) {
-      expanded.add(name);
-    }
+    toggleExpanded(name);
     redraw();
   });
   return toggle;
