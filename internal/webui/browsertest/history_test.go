@@ -71,7 +71,7 @@ func TestIncident(t *testing.T) {
 	p.search("owner", "cron@", "since", "24h")
 	p.shows("#query-status", "1 lock,")
 	p.shows("#records", "jobs/nightly", "cron@db-7", "released")
-	p.until(`/\d m?s$/.test(document.querySelector('#records [data-label="Held for"]').textContent)`)
+	p.until(`/\d [µm]?s$/.test(document.querySelector('#records [data-label="Held for"]').textContent)`)
 
 	// Which locks are the most contended? A name leads to its timeline, and the back button returns.
 	p.press("#to-contention")

@@ -26,7 +26,7 @@ export const heldFor = ({ createdAt, expired, expiresAt }, at = now()) => betwee
 const units = /** @type {const} */ ([['d', 86400], ['h', 3600], ['min', 60], ['s', 1]]);
 
 /**
- * Formats a duration in its one or two largest units.
+ * Formats a duration in its one or two largest units. Like "semanode list", it rounds down.
  * @param {number} ms
  */
 export function duration(ms) {
@@ -42,12 +42,34 @@ export function duration(ms) {
   return next && rest > 0 ? `${text} ${rest} ${next[0]}` : text;
 }
 
-/** Like duration, but also resolves fractions of a second. @param {number} ms */
+/**
+ * Formats a duration as "semanode history" rounds it: to three digits, but to no more than a second.
+ * @param {number} ms
+ */
 export function preciseDuration(ms) {
-  if (ms === 0 || ms >= 10_000) {
-    return duration(ms);
+  const exact = Math.round(ms * 1000); // in µs
+  let step = 1;
+  while (step < 1e6 && exact >= 1000 * step) {
+    step *= 10;
   }
-  return ms < 1 ? '<1 ms' : ms < 1000 ? `${Math.floor(ms)} ms` : `${Math.floor(ms / 100) / 10} s`;
+  const rounded = Math.round(exact / step) * step;
+  if (rounded === 0) {
+    return '0 s';
+  }
+  if (rounded < 1e6) {
+    return rounded < 1000 ? `${rounded} µs` : `${rounded / 1000} ms`;
+  }
+  const parts = [];
+  let rest = rounded;
+  for (const [unit, seconds] of units) {
+    const size = seconds * 1e6;
+    const count = unit === 's' ? rest / size : Math.floor(rest / size);
+    rest %= size;
+    if (count > 0) {
+      parts.push(`${count} ${unit}`);
+    }
+  }
+  return parts.join(' ');
 }
 
 /** @type {Record<string, number>} */
