@@ -69,5 +69,5 @@ async function findSecret() {
 
 addEventListener('hashchange', () => location.reload()); // the user pasted the full URL into this tab
 
-/** It is "" if a node serves the page. */
-export const secret = await findSecret();
+/** Resolves to "" if a node serves the page. */
+export const secretFound = findSecret();
