@@ -3,6 +3,7 @@ package browsertest_test
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 )
@@ -29,6 +30,7 @@ func TestDeadlockReportOutlastsLeaderChange(t *testing.T) {
 	p.shows("#deadlocks", "job-a holds accounts", "may be out of date")
 	p.hasTotals("1 1 0 1")
 	p.until(`!window.wasHidden`)
+	p.shows("#deadlocks", "revoke its holder")
 
 	emptyReports.Store(1000)
 	p.hasTotals("1 1 0 0")
@@ -43,4 +45,20 @@ func TestDeadlockNamesLeadToRevocation(t *testing.T) {
 	p.press(`#deadlocks a[href*="accounts"]`)
 	p.press(details("accounts") + " .primary")
 	p.shows("#release", "Revoke this lock?", "accounts", "job-a")
+}
+
+func TestResolvedDeadlockAdvisesNoRevocation(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	p := open(t, c.url(0))
+	end := c.deadlock(c.client(0), c.client(0))
+	p.shows("#deadlocks", "job-a holds accounts", "revoke its holder")
+	p.until(`!new MutationObserver(() => {
+		if (deadlocks.innerText.includes('may be out of date')) window.outdatedText ??= deadlocks.innerText;
+	}).observe(deadlocks, {attributes: true, subtree: true})`)
+	end()
+	p.until(`window.outdatedText`)
+	if text := p.value(`outdatedText`); strings.Contains(text, "revoke") {
+		t.Errorf("the report of a resolved deadlock advises a revocation:\n%s", text)
+	}
 }

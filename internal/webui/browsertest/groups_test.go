@@ -133,7 +133,6 @@ func TestGroupDetailsLeadToRevokedLock(t *testing.T) {
 	p.shows(groupDetails("job/"), "3 more revoked, expired, limited or with waiters")
 	p.types(kb.Tab + kb.Tab + kb.Tab + kb.Enter) // past the links to all locks and to the expired ones
 	p.hasRows("job/z")
-	p.press(row("job/z") + " button")
 	p.press(details("job/z") + " .primary")
 	p.shows("#release", "Revoke this lock?", "job/z", "bob")
 }

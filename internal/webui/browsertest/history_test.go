@@ -74,7 +74,7 @@ func TestIncident(t *testing.T) {
 	p.until(`/\d [µm]?s$/.test(document.querySelector('#records [data-label="Held for"]').textContent)`)
 
 	// Which locks are the most contended? A name leads to its timeline, and the back button returns.
-	p.press("#to-contention")
+	p.navigate(c.url(leader) + "?view=contention&since=24h")
 	p.shows("#ranking tr", "billing")
 	p.press("#ranking a")
 	p.shows("#query-status", "2 locks,")
@@ -325,4 +325,48 @@ func (c nodes) deadlock(a, b *client.Client) (end func()) {
 	}
 	c.Cleanup(end)
 	return end
+}
+
+func TestContentionKeepsAllFilters(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	by := c.client(0)
+	token := c.hold(by, "job", "alice")
+	c.release(by, "job", token)
+	c.release(by, "job", c.hold(by, "job", "bob"))
+	c.release(by, "job-2", c.hold(by, "job-2", "alice"))
+	for _, filters := range []string{"prefix=job&exact=true&owner=alice", fmt.Sprint("token=", token)} {
+		p := open(t, c.url(0)+"?view=history&"+filters)
+		p.shows("#query-status", "1 lock,")
+		p.press("#to-contention")
+		p.press(`#ranking-table [value="held"]`)
+		p.shows("#query-status", "The top 1 name by total hold time")
+		p.until(`document.querySelector('#ranking [data-label="Grants"]').textContent === '1'`)
+		for _, back := range []string{"#to-history", "#ranking a"} {
+			open(t, p.href(back)).shows("#query-status", "1 lock,")
+		}
+	}
+}
+
+// The wanted values are those of formatDuration in the command "history".
+func TestDurationsAreRoundedAsInTheCLI(t *testing.T) {
+	t.Parallel()
+	durations := []struct{ exact, want string }{
+		{"420.4µs", "420 µs"}, {"4.216ms", "4.22 ms"}, {"999.7ms", "1 s"}, {"1.999s", "2 s"}, {"1.234s", "1.23 s"},
+		{"12.36s", "12.4 s"}, {"59.96s", "1 min"}, {"1m23.46s", "1 min 23.5 s"}, {"9m59.5s", "10 min"},
+		{"1h2m3.6s", "1 h 2 min 4 s"}, {"49h0m0.2s", "2 d 1 h"}, {"0s", "0 s"},
+	}
+	l := lane{name: "job"}
+	for _, d := range durations {
+		l.add(d.exact, 72*time.Hour, 0, 0, "released")["duration"] = d.exact
+	}
+	s := timelineScene(l)
+	p := open(t, s.serve(t)+s.query)
+	p.shows("#records", "job")
+	for _, d := range durations {
+		got := p.value(fmt.Sprintf(`[...records.rows].find((row) => row.cells[1].firstChild.textContent === %q).cells[4].textContent`, d.exact))
+		if got != d.want {
+			t.Errorf("%s: got %q, want %q", d.exact, got, d.want)
+		}
+	}
 }

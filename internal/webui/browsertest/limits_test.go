@@ -1,9 +1,16 @@
 package browsertest_test
 
 import (
+	"context"
 	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/chromedp/chromedp"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
@@ -70,4 +77,221 @@ func TestOverviewCountsLimitedAndPausedNames(t *testing.T) {
 		p.lacks("reserved")
 		p.until(`!document.querySelector('.details :is(button, input)')`)
 	}
+}
+
+// hasLimits waits until the table of limits displays n rows.
+func (p tab) hasLimits(n int) {
+	p.Helper()
+	p.until(fmt.Sprintf(`[...document.querySelectorAll('#limits tr')].filter((row) => row.checkVisibility()).length === %d`, n))
+}
+
+// cannedLimit returns a limit that was set at a fixed time.
+func cannedLimit(name, owner string, permits int) object {
+	return object{"name": name, "owner": owner, "permits": permits, "since": "2026-01-31T02:14:00Z"}
+}
+
+// waitForAll requests a multi-lock, which waits until the test ends.
+func (c nodes) waitForAll(owner, name, other string) {
+	ctx, cancel := context.WithCancel(c.Context())
+	by := c.client(0).WithTerms(sema.Terms{Also: sema.NewParts(sema.Part{Name: other})}).(sema.Waiter)
+	var waiting sync.WaitGroup
+	waiting.Go(func() {
+		_, _ = by.AcquireWait(ctx, name, owner, time.Hour, nil) // fails when it is canceled
+	})
+	c.Cleanup(func() {
+		cancel()
+		waiting.Wait()
+	})
+}
+
+func TestCountLeadsToAllOfAThousandLimits(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	by := c.client(0)
+	var setting sync.WaitGroup
+	for names := range slices.Chunk(numbered("tenant/%03d", sema.MaxLimits-1), 50) {
+		setting.Go(func() {
+			for _, name := range names {
+				if _, err := by.SetLimit(t.Context(), name, "alice", 5); err != nil {
+					t.Errorf("limit %s: %v", name, err)
+				}
+			}
+		})
+	}
+	setting.Wait()
+	c.limit(by, "zebra<b>", "<b>Bob", 0)
+
+	p := open(t, c.url(0)+"?prefix=other", chromedp.EmulateViewport(390, 844))
+	p.shows("#health-text a", "999 limited, 1 paused")
+	p.press("#health-text a")
+	p.shows("#limits-count", "1,000 limits.")
+	p.hasLimits(sema.MaxLimits)
+	p.shows("#limits tr:first-child", "zebra<b>", "paused", "<b>Bob")
+	p.shows("#limits tr:last-child", "tenant/998", "limited to 5", "alice")
+	p.until(`document.documentElement.scrollWidth <= 390 && !document.querySelector('main b')`)
+
+	p.fill("#search", "tenant/9")
+	p.hasLimits(99)
+	p.reload()
+	p.hasLimits(99)
+	p.press("#to-locks")
+	p.hasLimits(10)
+	p.press("#all-limits")
+	p.hasLimits(99)
+}
+
+func TestSearchFindsLimitOfIdleName(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	c.limit(c.client(0), "exports", "Alice", 5)
+	c.limit(c.client(0), "imports", "bob", 5)
+	for _, query := range []string{"?search=EXP", "?search=alice", "?search=+alice+", "?prefix=ex", "?view=limits&search=alice"} {
+		t.Run(query, func(t *testing.T) {
+			p := open(t, c.url(0)+query)
+			p.hasLimits(1)
+			p.shows("#limits", "exports", "limited to 5", "Alice")
+		})
+	}
+}
+
+func TestLimitsFollowChanges(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	p := open(t, c.url(0)+"?view=limits")
+	p.shows("#limits-count", "No limits.")
+	c.limit(c.client(0), "exports", "alice", 5)
+	p.shows("#limits", "exports", "limited to 5", "alice")
+	c.limit(c.client(0), "exports", "bob", 0)
+	p.shows("#limits", "exports", "paused", "bob")
+}
+
+func TestFailedPollDoesNotLookLikeNoLimits(t *testing.T) {
+	t.Parallel()
+	var denied atomic.Bool
+	denied.Store(true)
+	s := scene{status: incident().status, limits: []object{cannedLimit("exports", "alice", 5)}}
+	s.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+		isDenied := r.URL.Path == "/v1/limits" && denied.Load()
+		if isDenied {
+			deny(w)
+		}
+		return isDenied
+	}
+	p := open(t, s.serve(t)+"?search=exports", useVirtualTime)
+	p.shows("#limits-section:not([hidden])", "The limits are unknown.")
+	p.shows("#notices", "permission denied")
+	denied.Store(false)
+	p.hasLimits(1)
+	denied.Store(true)
+	p.shows("#limits-count", "Last known state: 1 limit")
+}
+
+func TestFreeNameShowsItsLimit(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	by := c.client(0)
+	c.limit(by, "exports", "alice", 5)
+	p := open(t, c.url(0))
+	p.shows("#connection", "Live")
+	for range 2 { // a free name keeps its row only if it is taken repeatedly
+		token := c.hold(by, "exports", "worker")
+		p.shows(row("exports"), "worker")
+		c.release(by, "exports", token)
+		p.shows("#count", "No locks are held.")
+	}
+	p.shows(row("exports"), "free", "limited to 5 by alice")
+}
+
+func TestGroupLeadsToItsPausedName(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	by := c.client(0)
+	c.holdMany(by, 150, func(i int) string { return fmt.Sprintf("shard/%03d", i) })
+	c.limit(by, "shard/140", "<b>alice", 0)
+	c.limit(by, "elsewhere", "bob", 0)
+	p := open(t, c.url(0))
+	p.press(group("shard/") + " button")
+	p.shows(groupDetails("shard/"), "shard/140", "paused by <b>alice")
+
+	// Other limits do not displace the pause, and those of idle names count too.
+	for _, name := range numbered("shard/0-idle-%d", 12) {
+		c.limit(by, name, "carol", 3)
+	}
+	p.shows(group("shard/")+" .limit", "12 limited, 1 paused")
+	p.shows(groupDetails("shard/"), "shard/140", "shard/0-idle-0", "limited to 3 by carol")
+
+	p.press(group("shard/") + " .limit")
+	p.hasLimits(13)
+	p.shows("#limits tr", "shard/140", "paused", "<b>alice")
+	p.press("#limits a")
+	p.shows(details("shard/140"), "paused by <b>alice", "worker")
+}
+
+func TestDialogMentionsLimits(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	by := c.client(0)
+	c.hold(by, "job", "worker")
+	c.limit(by, "job", "<b>alice", 0)
+	p := open(t, c.url(0)+"?open=job")
+	p.press(details("job") + " .primary")
+	p.shows("#release", "Revoke this lock?", "job is paused by <b>alice")
+	p.press("#release-cancel")
+	p.press(details("job") + " .danger")
+	p.shows("#release", "job is paused by <b>alice", "This is unsafe.", "as soon as the pause ends")
+	p.lacks("immediately")
+
+	c.limit(by, "job", "bob", 2)
+	p.shows("#release", "job is limited to 2 by bob", "If the limit allows it")
+	_, err := by.ClearLimit(t.Context(), "job")
+	testutil.Must(t, err)
+	p.shows("#release", "Another client can acquire the lock immediately")
+	p.hides("#release-limits")
+}
+
+func TestDialogMentionsPauseOfAnotherNameOfMultiLock(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	by := c.client(0)
+	_, err := by.WithTerms(sema.Terms{Also: sema.NewParts(sema.Part{Name: "schema"})}).Acquire(t.Context(), "env", "worker", time.Hour)
+	testutil.Must(t, err)
+	c.limit(by, "schema", "alice", 0)
+	p := open(t, c.url(0)+"?open=env")
+	p.press(details("env") + " .danger")
+	p.shows("#release", "schema is paused by alice", "can immediately acquire the names that are not paused")
+}
+
+func TestMultiLockNamesThePauseThatItWaitsFor(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	c.limit(c.client(0), "schema", "alice", 0)
+	c.waitForAll("migration", "env", "schema")
+	p := open(t, c.url(0)+"?search=migration")
+	p.press(row("schema") + " button")
+	p.shows(details("schema")+" .line", "migration", "multi-lock of 2 names", "waiting for schema (paused by alice)")
+	p.press(details("schema") + " .line a")
+	p.shows("#limits", "schema", "paused", "alice")
+
+	p.press("#to-history")
+	p.shows("#records", "migration", "still waiting", "paused by alice")
+	p.press("#records .limit a")
+	p.hasLimits(1)
+}
+
+// Until every node of a cluster has left the release 24a90669, such a multi-lock reserves its other names.
+func TestReservationLeadsToThePauseThatItWaitsFor(t *testing.T) {
+	t.Parallel()
+	reserved := func(name, owner, waitingFor string) object {
+		return object{"name": name, "holders": []object{}, "holding": 0, "waiting": 0, "reserved": 1,
+			"reservations": []object{{"owner": owner, "since": ago(time.Minute), "waitingFor": waitingFor}}}
+	}
+	pause := cannedLimit("schema", "alice", 0)
+	paused := reserved("schema", "alice", sema.PausedName)
+	paused["limit"] = pause
+	s := scene{status: incident().status, limits: []object{pause}, semaphores: []object{reserved("env", "migration", "schema"), paused}}
+	p := open(t, s.serve(t)+"?prefix=env&open=env")
+	p.shows(row("env"), "reserved for migration, which is waiting for schema (paused by alice)")
+	p.shows(details("env"), "waiting for schema (paused by alice)")
+	p.press(row("env") + " .reserved a")
+	p.shows(details("schema"), "paused by alice")
 }

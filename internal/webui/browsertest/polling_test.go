@@ -17,7 +17,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// pagedServer lists its locks in pages as a node does.
+// pagedServer lists its locks in pages as a node does. It searches only names.
 type pagedServer struct {
 	locks   []object // sorted by name
 	noWatch bool
@@ -34,10 +34,13 @@ func (s *pagedServer) intercept(w http.ResponseWriter, r *http.Request) bool {
 		start, _ := slices.BinarySearchFunc(s.locks, r.FormValue("after")+"\x00", func(lock object, name string) int {
 			return strings.Compare(lock["name"].(string), name)
 		})
-		end := min(start+sema.DefaultPageSize, len(s.locks))
-		page := object{"semaphores": s.locks[start:end]}
-		if end < len(s.locks) {
-			page["next"] = s.locks[end-1]["name"]
+		matches := slices.DeleteFunc(slices.Clone(s.locks[start:]), func(lock object) bool {
+			return !strings.Contains(lock["name"].(string), r.FormValue("search"))
+		})
+		end := min(sema.DefaultPageSize, len(matches))
+		page := object{"semaphores": matches[:end]}
+		if end < len(matches) {
+			page["next"] = matches[end-1]["name"]
 		}
 		_ = json.NewEncoder(w).Encode(page) // fails if the poll was canceled
 		return true
@@ -204,4 +207,38 @@ func TestHiddenTabSendsNoRequests(t *testing.T) {
 	p.do(chromedp.Evaluate[chromedp.Void](`setHidden(false)`))
 	p.shows("#connection", "Live")
 	p.hasTotals("2 0 0 0")
+}
+
+// virtualDate makes the page's date follow [virtualTime]. The Date header would set it back.
+const virtualDate = `(() => {
+	const origin = Date.now() - performance.now();
+	Date.now = () => origin + performance.now();
+	Headers.prototype.get = () => null;
+	return true;
+})()`
+
+// The locks are always past their last known expiry, as are those that renew a short TTL.
+func TestSearchLeavesNoLockUnchecked(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name, search, totals string
+		locks                int
+		isAllChecked         bool
+	}{
+		{"one match", "0007", "1 0 0 0", 250, true},
+		{"a match on every page", "99", "30 0 0 0", 3000, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			s := pagedServer{locks: cannedLocks(cannedHolder("alice", 0), numbered("account/%04d/", tt.locks)...)}
+			p := open(t, s.serve(t)+"?search="+tt.search+"/", useVirtualTime)
+			p.shows("#connection", "Live")
+			p.until(virtualDate)
+			p.until(`window.to = performance.now() + 30_000`)
+			p.until(`performance.now() > to`)
+			p.hasTotals(tt.totals)
+			if tt.isAllChecked {
+				p.shows("#ended-note", "None since")
+			}
+		})
+	}
 }

@@ -220,6 +220,15 @@ func TestScreens(t *testing.T) {
 		withLimit(object{"name": "imports", "holders": []object{}, "holding": 0, "waiting": 0, "reserved": 1,
 			"reservations": []object{{"owner": "alice: incident 12", "since": ago(time.Hour), "waitingFor": "(paused)"}}}, 0))
 	withLimit(limited[0], 2)
+	limited[11]["waiting"] = 1
+	limited[11]["line"] = []object{{"position": 1, "owner": "migration", "since": ago(time.Minute), "names": 2}}
+	limited = append(limited, withLimit(hold("deploy", "ci-runner-17", time.Minute, time.Minute), 0))
+	limits := func(query, click string) scene {
+		const owner = "alice: incident 12"
+		return scene{status: object{"nodes": healthy["nodes"], "limitedNames": 2, "pausedNames": 3}, semaphores: limited, query: query, click: click,
+			height: 1500, limits: []object{cannedLimit("deploy", owner, 0), cannedLimit("exports", owner, 1),
+				cannedLimit("imports", owner, 0), cannedLimit("shard/0", owner, 2), cannedLimit("shard/11", owner, 0)}}
+	}
 	long := strings.Repeat("a-very-long-name-without-any-blanks/", 7)
 	gone := node("n3", "unreachable", 0)
 	gone["error"] = "rpc error: code = Unavailable desc = connection error: dial tcp 10.0.0.3:7373: connect: connection refused"
@@ -229,6 +238,8 @@ func TestScreens(t *testing.T) {
 	history.height = 1700
 	history.deadlocks = nil
 	contention.query = "?view=contention"
+	heldAt := history
+	heldAt.query = "?view=history&at=" + time.Now().Add(-35*time.Minute).UTC().Format("2006-01-02T15:04Z")
 	crowded := timelineScene(crowdedLanes()...)
 	crowded.height = 1900
 	for name, s := range map[string]scene{
@@ -240,7 +251,11 @@ func TestScreens(t *testing.T) {
 		"details":    {status: healthy, semaphores: busy, ended: ended, click: `document.querySelectorAll('.toggle').forEach((b) => b.click())`},
 		"multi":      {status: healthy, semaphores: multi, click: `document.querySelectorAll('.toggle').forEach((b) => b.click())`},
 		"key":        {status: healthy, semaphores: busy, query: "?sort=left", height: 1400, click: `document.querySelector('#key summary').click()`},
-		"limits":     {status: object{"nodes": healthy["nodes"], "limitedNames": 2, "pausedNames": 1}, semaphores: limited, click: `document.querySelectorAll('.toggle').forEach((b) => b.click())`},
+		"limits":     limits("", `document.querySelectorAll('.toggle').forEach((b) => b.click())`),
+		"all-limits": limits("?view=limits", ""),
+		"found":      limits("?search=ports", ""),
+		"ask-paused": limits("?open=deploy", `document.querySelector('.details .danger').click()`),
+		"held-at":    heldAt,
 		"empty":      {status: healthy},
 		"many":       {status: healthy, semaphores: many, query: "?prefix=job/", click: `document.getElementById('more').scrollIntoView()`},
 		"groups":     {status: healthy, semaphores: append(shards, busy...), click: `document.querySelector('.group .toggle').click()`},

@@ -201,3 +201,33 @@ func TestGeneratedTimelinesHaveNoOverlap(t *testing.T) {
 		})
 	}
 }
+
+func TestRequestedPeriodFillsTimeline(t *testing.T) {
+	t.Parallel()
+	minute := time.Now().Add(-48 * time.Hour).UTC().Truncate(time.Minute)
+	add := func(l *lane, granted, held time.Duration, end string) {
+		l.add(end, 0, 0, held, end)["grantedAt"] = minute.Add(granted)
+	}
+	l := lane{name: "pool"}
+	add(&l, -time.Hour, 49*time.Hour, "held")
+	add(&l, 15*time.Second, 30*time.Second, "released")
+	add(&l, 20*time.Second, time.Hour, "expired")
+	s := timelineScene(l)
+	address := s.serve(t) + s.query
+	for _, tt := range []struct {
+		field, layout string
+		after         time.Duration
+		percent       int // of the width that the released lock takes
+	}{
+		{"at", "2006-01-02 15:04", 0, 50},
+		{"at", time.DateTime, 30 * time.Second, 100},
+		{"until", "2006-01-02 15:04", 0, 65},
+	} {
+		p := open(t, address, timeZone("UTC"))
+		p.search(tt.field, minute.Add(tt.after).Format(tt.layout))
+		p.shows("#period", minute.Format("2006-01-02"))
+		p.until(fmt.Sprintf(`Math.round(parseFloat(document.querySelector('#timeline .released')?.style.width)) === %d`, tt.percent))
+		p.until(`document.querySelector('#timeline .expired.later')`)
+		p.shows("#legend", "ended later")
+	}
+}
