@@ -67,4 +67,5 @@ func TestButtonsLeaveHolderItsWidthOnPhone(t *testing.T) {
 	p.press("#semaphores button")
 	p.shows(".holders", "token 4701", "Force release")
 	p.until(`document.querySelector('.holders li > div').offsetWidth === document.querySelector('.holders').offsetWidth`)
+	p.until(`document.querySelector('.line li > div').offsetWidth === document.querySelector('.line').offsetWidth`)
 }
