@@ -37,6 +37,10 @@ func TestFilterStaysIfPrefixIsDenied(t *testing.T) {
 	}
 	p := open(t, s.serve(t)+"?prefix=x")
 	p.shows("#notices", "permission denied")
+	p.press("#to-limits") // the notice is about the locks
+	p.until(`document.getElementById('notices').children.length === 0`)
+	p.press("#to-locks")
+	p.shows("#notices", "permission denied")
 	p.fill("#prefix", kb.End+kb.Backspace)
 	p.shows("#semaphores", "billing/leader")
 }

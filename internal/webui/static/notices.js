@@ -58,7 +58,8 @@ export function drawNotices(nodes, semaphores) {
   byID('connection').className = className;
   setText(byID('connection'), text);
   const escapes = hasInvalidEscape() ? 'A percent-escape in the URL is not valid UTF-8, and was replaced with “\ufffd”. Correct the filter.' : '';
-  const notices = new Set([statusProblem(nodes), listProblem(semaphores), listProblem(limits), ...nodes.warnings, escapes].filter(Boolean));
+  const locksProblem = semaphores.visible ? listProblem(semaphores) : '';
+  const notices = new Set([statusProblem(nodes), locksProblem, listProblem(limits), ...nodes.warnings, escapes].filter(Boolean));
   syncChildren(byID('notices'), [...notices], (notice) => notice, (notice) => element('p', 'notice', notice), () => {});
 }
 
