@@ -3,6 +3,7 @@
 // in use, so the UI polls all of them.
 
 import { get, Refusal } from './api.js';
+import { isCutOff } from './deadlocks.js';
 
 /** @import { Limit, NamedLimit, Semaphore } from './api.js' */
 
@@ -29,7 +30,9 @@ export async function followLimits(changed) {
   polling = new AbortController();
   const { signal } = polling;
   while (!signal.aborted) {
-    await poll(signal);
+    if (!isCutOff()) { // the request would hang, and occupy one of the browser's six connections
+      await poll(signal);
+    }
     changed();
     await new Promise((resolve) => setTimeout(resolve, pollEvery));
   }
