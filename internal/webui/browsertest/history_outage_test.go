@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -34,7 +35,8 @@ func TestHistoryReloadsAfterOutage(t *testing.T) {
 	c.all[(survivor+1)%3].Kill()
 	c.all[(survivor+2)%3].Kill()
 	history := open(t, c.url(survivor)+"?view=history")
-	contention := open(t, c.url(survivor)+"?view=contention&by=held")
+	// Another host name has its own six connections, of which an outage occupies several.
+	contention := open(t, strings.Replace(c.url(survivor), "127.0.0.1", proxyHost, 1)+"?view=contention&by=held")
 	for _, p := range []tab{history, contention} {
 		p.shows("#coverage", "This node cannot reach a leader.")
 	}
@@ -70,10 +72,15 @@ func TestHistoryExplainsStoppedCluster(t *testing.T) {
 	address := startUI(t, executable(t), endpoint, "")
 	c.all[0].Kill()
 	p := open(t, address)
+	// The query fails once the request for the leader's history has timed out, or that for any node's has failed too.
 	p.until(`window.fetch = ((fetch) => (url, options) => fetch(url, options).finally(() => {
-		window.gaveUp ||= url.includes('stale=true');
+		if (url.startsWith('v1/history')) {
+			window.failed = true;
+			window.gaveUp = options.signal.aborted || url.includes('stale=true');
+		}
 	}))(fetch)`)
 	p.press("#to-history")
+	p.until(`window.failed`)
 	p.until(`window.gaveUp`)
 	p.hasOnlyNotice("cannot reach any node")
 	p.lacks(endpoint)
@@ -139,8 +146,7 @@ func TestFailedQueryIsNotRepeatedOnHealthyCluster(t *testing.T) {
 	p.shows("#cluster", "Cluster healthy")
 	p.press("#to-history")
 	p.shows("#query-status.notice", "too many queries")
-	p.until(`window.to = performance.now() + 10_000`)
-	p.until(`performance.now() > to`)
+	p.waitVirtualSeconds(10)
 	if got := queries.Load(); got != 1 {
 		t.Errorf("got %d queries, want 1", got)
 	}

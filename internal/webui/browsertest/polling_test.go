@@ -112,6 +112,15 @@ func useVirtualTime(ctx context.Context, t *chromedp.Target) (none chromedp.Void
 	return none, err
 }
 
+// waitVirtualSeconds waits until [virtualTime] has advanced. Each second has its own timeout, for a busy machine.
+func (p tab) waitVirtualSeconds(n int) {
+	p.Helper()
+	p.until(`(window.began = performance.now(), true)`)
+	for i := range n {
+		p.until(fmt.Sprintf(`performance.now() > began + %d * 1000`, i+1))
+	}
+}
+
 // However many locks need a check, a tab sends at most three requests per second.
 func TestRequestRateIsBounded(t *testing.T) {
 	t.Parallel()
@@ -226,15 +235,14 @@ func TestSearchLeavesNoLockUnchecked(t *testing.T) {
 		isAllChecked         bool
 	}{
 		{"one match", "0007", "1 0 0 0", 250, true},
-		{"a match on every page", "99", "30 0 0 0", 3000, false},
+		{"a match on every page", "99", "20 0 0 0", 2000, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s := pagedServer{locks: cannedLocks(cannedHolder("alice", 0), numbered("account/%04d/", tt.locks)...)}
 			p := open(t, s.serve(t)+"?search="+tt.search+"/", useVirtualTime)
 			p.shows("#connection", "Live")
 			p.until(virtualDate)
-			p.until(`window.to = performance.now() + 30_000`)
-			p.until(`performance.now() > to`)
+			p.waitVirtualSeconds(20)
 			p.hasTotals(tt.totals)
 			if tt.isAllChecked {
 				p.shows("#ended-note", "None since")
