@@ -132,7 +132,7 @@ func TestRequestRateIsBounded(t *testing.T) {
 			p.shows("#connection", "Live")
 
 			p.do(chromedp.Evaluate[chromedp.Void](fmt.Sprintf(`from = performance.now(); to = from + %d * 1000`, seconds)))
-			p.until(`performance.now() > to`)
+			p.waitVirtualSeconds(seconds)
 			sent, err := chromedp.Run(p.ctx, chromedp.Evaluate[int](`sentAt.filter((at) => from < at && at <= to).length`))
 			if err != nil {
 				t.Fatal(err)
