@@ -1,6 +1,6 @@
 // Package access is not meant for applications, and can change in any release. It implements authentication, authorization
-// and quotas: it reads the access file, identifies callers by client certificate or access token, and checks their
-// permissions and limits.
+// and quotas: it reads the access file, identifies callers by client certificate, access token or JWT, and checks
+// their permissions and limits.
 //
 // # The access file
 //
@@ -16,6 +16,12 @@
 // such as bcrypt is unnecessary, because random bits cannot be guessed as passwords can, and it
 // would add a tenth of a second to every request. See [Policy.ByToken] for timing attacks.
 //
+// # JWTs
+//
+// [Policy.ByJWT] verifies a JWT with keys that are already in memory, and remembers the result. After
+// [Control.FetchKeys], a background job for each issuer keeps those keys current. A change of the keys
+// replaces the policy, as a change of the file does.
+//
 // # Performance
 //
 // Checking a token takes one SHA-256 and one map lookup per request or stream. Checking a
@@ -25,6 +31,6 @@
 //
 // # Concurrency
 //
-// All methods are safe for concurrent use. A Control runs one goroutine, which polls the file until
-// Close is called.
+// All methods are safe for concurrent use. A Control runs one goroutine that polls the file, and one
+// for each issuer, until Close is called.
 package access

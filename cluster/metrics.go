@@ -61,6 +61,7 @@ func (n *Node) sampleMetrics() metrics.Sample {
 		Capacity: n.ownCapacity(), Access: n.memberAccess(), PeerCert: peer.FirstToExpire(), ClientCert: client.FirstToExpire(),
 		Quarantined: errors.Is(n.Err(), ErrQuarantined), CallBytes: callBytes, CallRejections: callRejections,
 		AccessFileRejected: n.accessFileRejected(),
+		StaleIssuers:       n.staleIssuers(),
 	}
 }
 

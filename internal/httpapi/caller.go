@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -44,5 +45,5 @@ func (a *api) admit(w http.ResponseWriter, r *http.Request) (maxBytes int64, err
 	if _, err := a.Backend(r).TouchAll(r.Context(), wire.TouchAllRequest{}); errors.Is(err, sema.ErrUnauthenticated) {
 		return 0, err
 	}
-	return 0, sema.ErrUnauthenticated // the access rules have just changed
+	return 0, identity.ErrTemporary // the access rules or an issuer's keys have just changed
 }

@@ -64,6 +64,9 @@ func (f *TokenFile) refresh() (string, error) {
 	return f.token, err
 }
 
+// ReadToken reads a token file once.
+func ReadToken(path string) (string, error) { return readToken(workdir.PinFile(path)) }
+
 func readToken(path workdir.File) (string, error) {
 	file, err := path.Open()
 	if err != nil {

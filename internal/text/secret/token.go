@@ -34,9 +34,12 @@ func IsToken(text string) bool {
 	return found && isTokenBody(digits)
 }
 
-// ContainsToken reports whether a text contains a complete access token. Unlike [Find], it requires the prefix. The
-// checksum alone would match one of about 2^31 long random names, which a busy cluster can see in a day.
+// ContainsToken reports whether a text contains a JWT or a complete access token. Unlike [Find], it requires the prefix.
+// The checksum alone would match one of about 2^31 long random names, which a busy cluster can see in a day.
 func ContainsToken(text string) bool {
+	if ContainsJWT(text) {
+		return true
+	}
 	for len(text) >= len(TokenPrefix)+tokenBodyLength {
 		_, text, _ = strings.Cut(text, TokenPrefix)
 		if len(text) >= tokenBodyLength && isTokenBody(text[:tokenBodyLength]) {
