@@ -149,6 +149,7 @@ func TestTemplateHashChangesOnlyWithPods(t *testing.T) {
 		"image.jobsTag=v2":                   false,
 		platformValues:                       false,
 		"image.tag=v2":                       true,
+		someIssuer:                           true,
 		"podAnnotations.restart=now":         true,
 		"resources.limits.memory=2Gi":        true,
 		"extraEnv[0].name=SEMANODE_INSECURE": true,
@@ -304,6 +305,11 @@ func TestInvalidValuesFail(t *testing.T) {
 		someToken + ",applications.billing.prefixes={a\tb}":              "prefixes",
 		someToken + ",applications.billing.limits.burst=5":               "requests-per-second",
 		someToken + ",tls.enabled=false":                                 "access tokens need TLS",
+
+		someAccount:                       "set serviceAccountTokens.issuer",
+		someIssuer + ",tls.enabled=false": "service account tokens need TLS",
+		someIssuer + ",applications.billing.serviceAccounts={api}":                           "serviceAccounts",
+		someIssuer + "," + someAccount + ",applications.other.serviceAccounts={billing/api}": "billing and other have the same service account",
 	}
 	for _, values := range slices.Sorted(maps.Keys(invalid)) {
 		_, err := template(t, "semanode", "sema", values)

@@ -53,6 +53,16 @@ labels:
 {{ if and .Values.tls.enabled (not .Values.tls.existingSecrets.nodes) }}true{{ end }}
 {{- end }}
 
+{{/* The issuer of service account tokens, or nothing. After "helm upgrade --reuse-values", the parent value may be nil. */}}
+{{- define "semanode.issuer" -}}
+{{ (.Values.serviceAccountTokens).issuer | default "" }}
+{{- end }}
+
+{{/* The audience that service account tokens must have. */}}
+{{- define "semanode.audience" -}}
+{{ include "semanode.name" . }}.{{ .Release.Namespace }}.svc
+{{- end }}
+
 {{- define "semanode.image" -}}
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}

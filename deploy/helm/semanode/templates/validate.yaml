@@ -49,6 +49,10 @@
 {{- end }}
 
 {{- /* A node does not start with an invalid access file. */}}
+{{- $issuer := include "semanode.issuer" . }}
+{{- if and $issuer (not .Values.tls.enabled) }}
+{{- fail "service account tokens need TLS: set tls.enabled=true, or remove serviceAccountTokens.issuer" }}
+{{- end }}
 {{- $owners := dict }}
 {{- range $name, $application := .Values.applications }}
 {{- if not $.Values.tls.enabled }}
@@ -59,5 +63,14 @@
 {{- fail (printf "the applications %s and %s have the same token hash: create a token for each with semanode token new" (get $owners $hash) $name) }}
 {{- end }}
 {{- $_ := set $owners $hash $name }}
+{{- end }}
+{{- range $account := $application.serviceAccounts }}
+{{- if not $issuer }}
+{{- fail (printf "the application %s has serviceAccounts, but their issuer is unknown: set serviceAccountTokens.issuer" $name) }}
+{{- end }}
+{{- if hasKey $owners $account }}
+{{- fail (printf "the applications %s and %s have the same service account %s: give each its own" (get $owners $account) $name $account) }}
+{{- end }}
+{{- $_ := set $owners $account $name }}
 {{- end }}
 {{- end }}
