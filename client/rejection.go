@@ -12,6 +12,11 @@ import (
 
 // Each node has its own copy of the access file, so nodes disagree while a change is being distributed. One node's
 // rejection must not cost a lock or leave it held. Renewals and releases therefore try the other nodes before they fail.
+// So does every call whose credentials are rejected, because a node with a wrong clock rejects every JWT.
+
+// minRejections is how often the credentials of a call other than a renewal or release are rejected before it fails, even
+// if there are fewer endpoints, which may be load balancers.
+const minRejections = 4
 
 // minReleaseRepeats is how often a rejected release is repeated even if there are fewer endpoints, which may be load balancers.
 const minReleaseRepeats = 3
@@ -30,6 +35,7 @@ const (
 type accessRejections struct {
 	nodes []*node
 	last  error // nil if there are none
+	count int   // since an endpoint last stopped rejecting the call
 
 	outcomes map[*node]tryOutcome // of all nodes that were tried
 }
@@ -40,18 +46,27 @@ func rejectsCaller(err error) bool {
 
 // mayBeAcceptedElsewhere reports whether the call must try another node after err.
 func (t *retryState) mayBeAcceptedElsewhere(err error) bool {
-	keepsOrFrees := t.kind == renewCall || t.kind == releaseCall
-	rejected := rejectsCaller(err)
-	return keepsOrFrees && rejected
+	if t.keepsOrFrees() {
+		return rejectsCaller(err)
+	}
+	return errors.Is(err, sema.ErrUnauthenticated)
 }
 
-// recordRejection makes the call skip n in this round, and reports whether this is n's first rejection of the call.
-func (t *retryState) recordRejection(n *node, err error) (first bool) {
+func (t *retryState) keepsOrFrees() bool { return t.kind == renewCall || t.kind == releaseCall }
+
+// hasFewRejections reports whether the call must continue even if every endpoint has rejected it.
+func (t *retryState) hasFewRejections() bool {
+	return !t.keepsOrFrees() && t.rejected.count < minRejections
+}
+
+// recordRejection makes the call skip n in this round, and reports whether the next try needs no backoff.
+func (t *retryState) recordRejection(n *node, err error) (immediately bool) {
 	t.tried = append(t.tried, n)
 	t.rejected.last = err
+	t.rejected.count++
 	t.nodes.setRejected(n, true)
 	if slices.Contains(t.rejected.nodes, n) {
-		return false
+		return t.hasFewRejections()
 	}
 	t.rejected.nodes = append(t.rejected.nodes, n)
 	return true
@@ -69,6 +84,9 @@ func (t *retryState) recordOutcome(n *node, err error, sent bool) {
 		t.rejected.outcomes[n] = nodeUnreachable
 	case timedOut(err):
 		t.rejected.outcomes[n] = nodeTimedOut
+	case t.rejected.outcomes[n] == nodeRejected: // a load balancer has selected another node, or the credentials are new
+		t.rejected.outcomes[n] = nodeMayAccept
+		t.rejected.count = 0
 	default:
 		t.rejected.outcomes[n] = nodeMayAccept
 	}
@@ -82,7 +100,7 @@ func (t *retryState) unresponsive(n *node) bool {
 
 // finalRejection returns the call's error if a node has rejected it and no other is likely to accept it, and otherwise nil.
 func (t *retryState) finalRejection() error {
-	if t.rejected.last == nil {
+	if t.rejected.last == nil || t.hasFewRejections() {
 		return nil
 	}
 	count := t.nodes.countOutcomes(t.rejected.outcomes)
@@ -120,6 +138,25 @@ func (t *retryState) avoidRejecting(accepted *node) {
 	}
 }
 
+// tryEndpoint makes one try at n. If n has rejected the call's credentials before, the try uses a substitute connection.
+// Renewals and releases choose their substitutes themselves.
+func (t *retryState) tryEndpoint(ctx context.Context, n *node, try tryFunc) (leader string, sent bool, err error) {
+	if t.keepsOrFrees() || !slices.Contains(t.rejected.nodes, n) {
+		return try(ctx, n, t.maybeApplied)
+	}
+	conn, err := t.nodes.pickSubstitute(n, &n.callRedials)
+	if err != nil {
+		return "", false, err
+	}
+	defer conn.renewals.Done()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(t.life, cancel)() // Close waits for the tries on a substitute that has been replaced
+	leader, sent, err = try(ctx, conn, t.maybeApplied)
+	t.nodes.setRejected(conn, rejectsCaller(err) || conn.silent())
+	return leader, sent, err
+}
+
 // repeatRelease repeats a release on substitute connections to the endpoints that have rejected it, and returns the call's
 // result. At first, a temporary error does not count toward the limit, because that node may accept a retry.
 func (t *retryState) repeatRelease(ctx context.Context, try tryFunc) error {
@@ -127,7 +164,8 @@ func (t *retryState) repeatRelease(ctx context.Context, try tryFunc) error {
 	endpoints := t.rejected.nodes
 	repeats := max(minReleaseRepeats, len(endpoints))
 	for failures := 0; failures < repeats && !expired(ctx); {
-		conn, err := t.nodes.pickForRelease(endpoints[failures%len(endpoints)])
+		n := endpoints[failures%len(endpoints)]
+		conn, err := t.nodes.pickSubstitute(n, &n.releaseRedials)
 		if err != nil {
 			return t.finalError(err)
 		}

@@ -75,6 +75,9 @@ func (c *caller) awaitViews(ctx context.Context) ([]view, error) {
 			return views, nil
 		}
 		for _, v := range views {
+			if rejectsCaller(v.err) { // no other endpoint has accepted the call
+				return nil, v.err
+			}
 			if _, err := t.handleFailure(ctx, v.node, v.err, true); err != nil {
 				return nil, err
 			}

@@ -9,8 +9,8 @@ import (
 )
 
 // Any endpoint may be a load balancer, which forwards a new connection to another node. After a rejection, background
-// renewals and repeated releases therefore move to a substitute connection. The endpoint's own connection stays open for
-// its other calls.
+// renewals and the retries of the rejected call therefore move to a substitute connection. The endpoint's own connection
+// stays open for its other calls.
 
 // setRejected records whether conn should be replaced.
 func (ns *nodes) setRejected(conn *node, rejected bool) {
@@ -46,15 +46,15 @@ func (ns *nodes) dropSubstitute(n *node) {
 	}
 }
 
-// pickForRelease returns the connection for a release that n has rejected. It stays open until the caller calls
+// pickSubstitute returns the connection for a call that n has rejected. It stays open until the caller calls
 // renewals.Done.
-func (ns *nodes) pickForRelease(n *node) (*node, error) {
+func (ns *nodes) pickSubstitute(n *node, budget *retry.RedialBudget) (*node, error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	if ns.closed {
 		return nil, sema.ErrClosed
 	}
-	conn, err := ns.connectionOrSubstitute(n, &n.releaseRedials)
+	conn, err := ns.connectionOrSubstitute(n, budget)
 	if err != nil {
 		return nil, err
 	}

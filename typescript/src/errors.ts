@@ -1,3 +1,4 @@
+import { hideJwts } from "./jwt.js";
 import type { CutoffReason, Deadlock, Holder } from "./types.js";
 
 /** The base class of all errors of this package. */
@@ -6,8 +7,9 @@ export class SemaError extends Error {
   declare readonly lockName?: string;
 
   constructor(message: string, details: object = {}) {
-    super(message);
+    super(hideJwts(message));
     Object.assign(this, details);
+    if (typeof this.lockName === "string") this.lockName = hideJwts(this.lockName);
   }
 
   /** Returns the error for `JSON.stringify`, with tokens as strings. */

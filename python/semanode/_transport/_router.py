@@ -13,6 +13,7 @@ from semanode._settings import Settings
 from semanode._transport._call import Call, Failed, headers_with
 from semanode._transport._http import Headers, HeaderValue
 from semanode._transport._nodes import Node, Nodes
+from semanode._transport._rejections import Rejections
 from semanode._transport._response import TIMED_OUT
 from semanode._transport._results import HTTP1_REQUIRED
 
@@ -64,12 +65,13 @@ class Router:
 class Rotation:
     """Takes one call through the nodes in rounds. A round ends when all nodes have failed."""
 
-    __slots__ = ("_backoff", "_call", "_router", "failed", "first")
+    __slots__ = ("_backoff", "_call", "_rejections", "_router", "failed", "first")
 
     def __init__(self, router: Router, call: Call[Any]) -> None:
         self._router = router
         self._call = call
         self._backoff = Backoff()
+        self._rejections = Rejections()
         self.failed: set[Node] = set()
         """The nodes that have failed in this round."""
         self.first: Node | None = None
@@ -106,6 +108,7 @@ class Rotation:
                 raise InvalidRequest(HTTP1_REQUIRED, name=call.name)
             if failure.stale:  # the same node gets the next try, on a new connection
                 return 0
+            self._check_rejections(node, failure)
             self.failed.add(node)
             if failure.avoid:
                 self._router.nodes.avoid(node)
@@ -113,6 +116,13 @@ class Rotation:
         if others_are_futile or self._router.nodes.all_in(self.failed):
             self.failed.clear()
         return self._pause(failure)
+
+    def _check_rejections(self, node: Node, failure: Failed) -> None:
+        """Raise a rejection of the credentials if no other node is likely to accept them."""
+        self._rejections.note(node, failure)
+        if failure.rejection and self._rejections.are_final(len(self._router.nodes)):
+            self._call.node = node.name
+            raise failure.rejection
 
     def _pause(self, failure: Failed) -> float:
         pause = self._backoff.next()

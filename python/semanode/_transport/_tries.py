@@ -22,6 +22,11 @@ MIN_RELEASE_TRIES = 4
 """How often a rejected release is tried even if there are fewer addresses, which may be load balancers."""
 
 
+def _needs_agreement(call: Call[Any], error: SemaError) -> bool:
+    """Report whether `Rejections` decides if an error is final. Renewals and releases have their own rules."""
+    return isinstance(error, Unauthenticated) and not call.urgent
+
+
 class Try:
     """One transmission of a call to one node. Its times are those of `_clock.monotonic`."""
 
@@ -154,7 +159,7 @@ class Try:
     def _handle_rejected_caller(self, call: Call[Any], error: SemaError) -> None:
         """Raise `Failed` if the call should continue at another node, whose access file may accept the caller."""
         keeps_or_ends_claim = call.keeps_claim or call.urgent
-        if not keeps_or_ends_claim:
+        if not keeps_or_ends_claim or _needs_agreement(call, error):
             return
         call.rejections += 1
         repeats_release = call.is_release and call.rejections < MIN_RELEASE_TRIES
@@ -242,6 +247,8 @@ class OpenTries[T]:
         error = task.exception()
         if isinstance(error, Failed):
             return error
+        if isinstance(error, SemaError) and _needs_agreement(self._call, error):
+            return Failed.rejected(error)
         if not self._call.is_inconclusive(error) or self.final:
             return None
         if any(other is not task for other in self.open):  # that one may still succeed

@@ -17,11 +17,20 @@ export class Failure extends Error {
   retryAfter = 0;
   /** The failure is the response of a node. */
   fromNode = false;
+  /** The node has rejected the credentials with this error, which ends the call if other nodes agree. */
+  rejection: UnauthenticatedError | undefined;
 
   constructor(message: string, details?: Partial<Pick<Failure, "maybeApplied" | "fault" | "retryAfter" | "fromNode">>) {
     super(message);
     Object.assign(this, details);
   }
+}
+
+/** Converts one node's rejection of the credentials. */
+export function rejectionFailure(error: UnauthenticatedError): Failure {
+  const failure = new Failure(error.message, { maybeApplied: false, fromNode: true });
+  failure.rejection = error;
+  return failure;
 }
 
 /** Reports whether a node has rejected the caller's identity or permissions, which another node may accept. */

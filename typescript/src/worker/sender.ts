@@ -2,11 +2,11 @@
 // A late try is followed by another and stays open: the first result counts.
 
 import { monotonic } from "../clock.js";
-import { LockRevokedError, messageOf, NotHeldError, OutcomeUnknownError, SemaError } from "../errors.js";
+import { LockRevokedError, messageOf, NotHeldError, OutcomeUnknownError, SemaError, UnauthenticatedError } from "../errors.js";
 import type { Fields } from "../protocol.js";
 import { type Call, keepsLockOrPosition } from "./call.js";
 import type { Cluster } from "./cluster.js";
-import { Failure, rejectsCaller, TIMED_OUT } from "./failure.js";
+import { Failure, rejectionFailure, rejectsCaller, TIMED_OUT } from "./failure.js";
 import { HttpTry } from "./http-try.js";
 import { Backoff, Tries } from "./retry.js";
 import type { Stream } from "./stream.js";
@@ -197,6 +197,10 @@ export class Sender {
       if (!timer) this.#leaveOpen(open);
     }
 
+    if (failure.rejection) { // the retry budget would only delay the error
+      await sleep(time, this.#scope);
+      return;
+    }
     const mayBeQueued = call.maybeApplied || last?.sent;
     const mayHavePosition = call.waits && mayBeQueued;
     if (!keepsLockOrPosition(call) && !mayHavePosition) {
@@ -265,6 +269,12 @@ export class Sender {
       this.#noteEffect(error.maybeApplied);
       this.#failures?.noteLateFailure(failed.node, error);
       failed.fail(error);
+      return;
+    }
+    const isRenewalOrRelease = this.#call.kind !== "other" && this.#call.kind !== "repeated acquire";
+    if (error instanceof UnauthenticatedError && !isRenewalOrRelease) {
+      this.#tries.callerRejected = true;
+      failed.fail(rejectionFailure(error));
       return;
     }
     if (this.#call.kind === "other" || isConclusive(error)) this.#finish({ error });

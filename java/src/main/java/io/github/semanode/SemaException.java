@@ -12,13 +12,13 @@ public class SemaException extends RuntimeException {
 
     /** Creates an exception for the given lock, or for none if the name is null. */
     public SemaException(String message, @Nullable String lockName) {
-        super(message);
+        super(Secrets.hideJwts(message));
         this.lockName = lockName;
     }
 
     /** Creates an exception that has a cause and concerns no particular lock. */
     public SemaException(String message, Throwable cause) {
-        super(message, cause);
+        super(Secrets.hideJwts(message), cause);
         this.lockName = null;
     }
 
