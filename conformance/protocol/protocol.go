@@ -44,6 +44,7 @@ type Command struct {
 
 	Endpoints   []string `json:"endpoints,omitempty"`   // open
 	AccessToken string   `json:"accessToken,omitempty"` // open; requires FeatureAccessToken
+	TokenFile   string   `json:"tokenFile,omitempty"`   // open; requires FeatureJWT
 	Logger      bool     `json:"logger,omitempty"`      // open: add a logger, if the client logs little without one
 	From        string   `json:"from,omitempty"`        // copy: the original client
 
@@ -190,6 +191,7 @@ const (
 	FeaturePing        Feature = "ping"         // the ping command
 	FeatureTLS         Feature = "tls"          // the TLS settings of the open command
 	FeatureAccessToken Feature = "access-token" // the access token of the open command
+	FeatureJWT         Feature = "jwt"          // the token file of the open command, and the name of a watch
 	FeatureWindDown    Feature = "wind-down"    // the client can report a loss early
 	FeaturePromptLoss  Feature = "prompt-loss"  // after a loss, a block's result does not wait for a slow release
 	FeatureCampaign    Feature = "campaign"     // the campaign command

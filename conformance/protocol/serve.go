@@ -24,8 +24,8 @@ type Client interface {
 
 // Watcher is a [Client] with [FeatureWatch].
 type Watcher interface {
-	// Watch performs an OpWatch.
-	Watch() error
+	// Watch performs an OpWatch. until is its name, which may be empty.
+	Watch(until string) error
 }
 
 // Candidate is a [Client] with [FeatureCampaign].
@@ -170,7 +170,7 @@ func (l *loop) execute(in io.Reader) error {
 			l.emit(ended)
 		case OpWatch:
 			watched := Event{Type: EventWatched}
-			if err := l.clients[cmd.Client].(Watcher).Watch(); err != nil {
+			if err := l.clients[cmd.Client].(Watcher).Watch(cmd.Name); err != nil {
 				watched.Error = err.Error()
 			}
 			l.emit(watched)

@@ -39,6 +39,9 @@ func (c cli) Run(ctx context.Context, a *protocol.Acquisition) protocol.Event {
 	if c.open.AccessToken != "" {
 		cmd.Env = append(os.Environ(), "SEMANODE_AUTH_TOKEN="+c.open.AccessToken)
 	}
+	if c.open.TokenFile != "" {
+		cmd.Env = append(os.Environ(), "SEMANODE_TOKEN_FILE="+c.open.TokenFile)
+	}
 	cmd.Stderr = &stderr
 	if c.warnings {
 		cmd.Stderr = io.MultiWriter(&stderr, os.Stderr)

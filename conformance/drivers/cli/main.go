@@ -37,7 +37,7 @@ func main() {
 		Features: []protocol.Feature{
 			protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti, protocol.FeaturePromptLoss,
 			protocol.FeatureBlocks, protocol.FeaturePing, protocol.FeatureWindDown, protocol.FeaturePool, protocol.FeatureTLS,
-			protocol.FeatureAccessToken, protocol.FeatureResume,
+			protocol.FeatureAccessToken, protocol.FeatureJWT, protocol.FeatureResume,
 		},
 		OpenCommand: func(open protocol.Command) (protocol.Client, error) {
 			return cli{semanode: os.Args[1], self: self, open: open, warnings: os.Getenv(protocol.WarningsEnv) != ""}, nil

@@ -28,7 +28,7 @@ func main() {
 		Features: []protocol.Feature{
 			protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti,
 			protocol.FeatureBurst, protocol.FeatureWatch, protocol.FeatureBlocks, protocol.FeaturePing, protocol.FeaturePatientTry,
-			protocol.FeatureTLS, protocol.FeatureAccessToken, protocol.FeatureCleanup,
+			protocol.FeatureTLS, protocol.FeatureAccessToken, protocol.FeatureJWT, protocol.FeatureCleanup,
 		},
 		OpenCommand: func(open protocol.Command) (protocol.Client, error) {
 			c, err := newClient(open)
@@ -49,6 +49,9 @@ func main() {
 
 func newClient(open protocol.Command) (*client.Client, error) {
 	config := client.Config{Endpoints: open.Endpoints, Token: open.AccessToken}
+	if open.TokenFile != "" {
+		config.TokenSource = client.TokenFile(open.TokenFile)
+	}
 	if open.Logger {
 		config.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Warn})
 	}
@@ -68,14 +71,19 @@ type goClient struct{ client *client.Client }
 func (c goClient) Close() error { return c.client.Close() }
 
 // Watch implements [protocol.Watcher].
-func (c goClient) Watch() error {
+func (c goClient) Watch(until string) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	for change, err := range c.client.Watch(ctx, "") {
 		if err != nil && ctx.Err() == nil {
 			return err
 		}
-		if change.Synced {
+		for _, s := range change.Semaphores {
+			if s.Name == until {
+				return nil
+			}
+		}
+		if change.Synced && until == "" {
 			time.AfterFunc(protocol.ReadTime, cancel)
 		}
 	}

@@ -45,8 +45,8 @@ class AsyncioDriver(Driver):
         for task in self._tasks.values():
             self._loop.call_soon_threadsafe(task.cancel)
 
-    def watch(self, client: semanode.Client) -> None:
-        asyncio.run_coroutine_threadsafe(_watch(client), self._loop).result()
+    def watch(self, client: semanode.Client, until: str) -> None:
+        asyncio.run_coroutine_threadsafe(_watch(client, until), self._loop).result()
 
     def _start(self, acquisition: Acquisition) -> None:
         leave = asyncio.Event()
@@ -108,10 +108,12 @@ async def _work_in_background(acquisition: Acquisition) -> None:
         await asyncio.sleep(acquisition.interval)
 
 
-async def _watch(client: semanode.Client) -> None:
+async def _watch(client: semanode.Client, until: str) -> None:
     changes = client.watch()
     async for change in changes:
-        if change.synced:
+        if any(lock.name == until for lock in change.semaphores):
+            changes.close()
+        elif change.synced and not until:
             asyncio.get_running_loop().call_later(READ_TIME, changes.close)
 
 

@@ -27,6 +27,7 @@ _FEATURES = (
     "ping",
     "tls",
     "access-token",
+    "jwt",
     "cleanup",
     "batch",
     "wind-down",
@@ -63,8 +64,8 @@ class Driver(abc.ABC):
         """Notify all blocks of a shutdown, without waiting for them."""
 
     @abc.abstractmethod
-    def watch(self, client: semanode.Client) -> None:
-        """Watch all locks, close the watch during a read, and wait for that read."""
+    def watch(self, client: semanode.Client, until: str) -> None:
+        """Watch all locks until one is named `until`. If that is empty, close the watch during a read instead."""
 
     @abc.abstractmethod
     def campaign(self, candidate: Candidate | ShardWorker) -> None:
@@ -77,6 +78,14 @@ class Driver(abc.ABC):
     def ping(self) -> None:
         """Respond after any stall that would also delay a block."""
         emit("pong")
+
+    def _report_watch(self, command: Command) -> None:
+        try:
+            self.watch(self._clients[command["client"]], command.get("name", ""))
+        except semanode.SemaError as error:
+            emit("watched", error=repr(error))
+        else:
+            emit("watched")
 
     def serve(self) -> None:
         emit("ready", features=self.features)
@@ -107,8 +116,7 @@ class Driver(abc.ABC):
                 case "slew":
                     emit("slewed", lag=clock.slew(command.get("ppm", 0)))
                 case "watch":
-                    self.watch(self._clients[command["client"]])
-                    emit("watched")
+                    self._report_watch(command)
                 case "shutdown":
                     threading.Thread(target=self._shut_down).start()
                 case op:
@@ -191,7 +199,11 @@ def _use_token(client: semanode.Client, command: Command) -> bool:
 def _open(command: Command) -> semanode.Client:
     os.environ["SEMANODE_TLS_SERVER_NAME"] = command.get("serverName", "")  # the client has no argument for it
     return semanode.Client(
-        command["endpoints"], ca=command.get("ca"), cert=command.get("cert"), token=command.get("accessToken")
+        command["endpoints"],
+        ca=command.get("ca"),
+        cert=command.get("cert"),
+        token=command.get("accessToken"),
+        token_file=command.get("tokenFile"),
     )
 
 

@@ -37,10 +37,12 @@ class ThreadsDriver(Driver):
     def stop_blocks(self) -> None:
         self._shutdown.set()
 
-    def watch(self, client: semanode.Client) -> None:
+    def watch(self, client: semanode.Client, until: str) -> None:
         changes = client.watch()
         for change in changes:
-            if change.synced:
+            if any(lock.name == until for lock in change.semaphores):
+                changes.close()
+            elif change.synced and not until:
                 threading.Timer(READ_TIME, changes.close).start()
 
     def _run(self, acquisition: Acquisition, leave: threading.Event) -> None:

@@ -46,6 +46,7 @@ const FEATURES = [
   "wind-down",
   "tls",
   "access-token",
+  "jwt",
   "cleanup",
   "campaign",
   "spread",
@@ -129,13 +130,15 @@ async function reenter(client, name) {
 /**
  * Watches all locks, closes the watch during a read, and waits for both.
  * @param {Client} client
+ * @param {string | undefined} until The name of a lock that ends the watch instead.
  */
-async function watch(client) {
+async function watch(client, until) {
   const changes = client.watch();
   /** @type {Promise<unknown> | undefined} */
   let closed;
-  for await (const { synced } of changes) {
-    if (synced) closed = sleep(READ_TIME).then(() => changes.return());
+  for await (const { synced, semaphores } of changes) {
+    if (semaphores.some(({ name }) => name === until)) return;
+    if (synced && !until) closed = sleep(READ_TIME).then(() => changes.return());
   }
   await closed;
 }
@@ -363,6 +366,7 @@ for await (const line of createInterface({ input: process.stdin })) {
         cert: command.cert,
         serverName: command.serverName,
         token: command.accessToken,
+        tokenFile: command.tokenFile,
       });
       break;
     case "copy":
@@ -400,8 +404,10 @@ for await (const line of createInterface({ input: process.stdin })) {
       emit("slewed", { lag: clock.slew(command.ppm ?? 0) });
       break;
     case "watch":
-      await watch(clients[command.client].client);
-      emit("watched", {});
+      await watch(clients[command.client].client, command.name).then(
+        () => emit("watched", {}),
+        (error) => emit("watched", { error: String(error) }),
+      );
       break;
     case "shutdown":
       if (cleanup) process.kill(process.pid, "SIGTERM");

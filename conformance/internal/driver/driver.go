@@ -175,12 +175,20 @@ func (d *Driver) Slew(ctx context.Context, ppm int) (lag time.Duration, err erro
 
 // Watch makes a client close a watch during a read, and waits until both the read and the close have ended.
 func (d *Driver) Watch(ctx context.Context, client string) error {
-	if err := d.Send(protocol.Command{Op: protocol.OpWatch, Client: client}); err != nil {
+	return d.WatchUntil(ctx, client, "")
+}
+
+// ErrWatchFailed means that the client has ended a watch with an error.
+var ErrWatchFailed = errors.New("the watch failed")
+
+// WatchUntil is like Watch. Unless name is empty, the client keeps the watch open until it reports that lock.
+func (d *Driver) WatchUntil(ctx context.Context, client, name string) error {
+	if err := d.Send(protocol.Command{Op: protocol.OpWatch, Client: client, Name: name}); err != nil {
 		return err
 	}
 	watched, err := d.reply(ctx, protocol.EventWatched)
 	if watched.Error != "" {
-		return fmt.Errorf("watch: %s", watched.Error)
+		return fmt.Errorf("%w: %s", ErrWatchFailed, watched.Error)
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/semanode/sema/conformance/internal/poll"
+	"github.com/semanode/sema/internal/testutil/jwttest"
 	"github.com/semanode/sema/internal/text/secret"
 )
 
@@ -49,9 +50,7 @@ func (n *Node) AcceptToken(ctx context.Context, token string) error {
 	if err := n.writeAccessFile(); err != nil {
 		return err
 	}
-	return poll.Until(ctx, func(ctx context.Context) error {
-		return n.callAt(ctx, n.clientAddr, token, "get?stale&name=ready", nil, nil)
-	})
+	return n.AwaitAccepted(ctx, token)
 }
 
 // ExhaustRate sends requests with an access token until the node rejects one because of [Config.RequestRate]. It returns
@@ -71,11 +70,11 @@ func (n *Node) ExhaustRate(ctx context.Context, token string) (accepted int, err
 
 // writeAccessFile replaces the file atomically, because the node reloads it.
 func (n *Node) writeAccessFile() error {
-	const format = `identities: [%s]
+	const format = `%sidentities: [%s]
 rules: [{who: ["*"], names: [""], rights: [read, acquire, force]}]
 `
 	next := n.accessPath + ".new"
-	if err := os.WriteFile(next, fmt.Appendf(nil, format, n.identities()), 0o600); err != nil {
+	if err := os.WriteFile(next, fmt.Appendf(nil, format, n.issuers, n.identities()), 0o600); err != nil {
 		return err
 	}
 	return os.Rename(next, n.accessPath)
@@ -85,6 +84,9 @@ rules: [{who: ["*"], names: [""], rights: [read, acquire, force]}]
 func (n *Node) identities() string {
 	if n.requestRate == 0 {
 		tokens := append([]string{n.suiteToken}, n.clientTokens...)
+		if n.issuers != "" {
+			return fmt.Sprintf("{name: conformance, tokens: [%s], %s}", digests(tokens...), jwttest.Subjects)
+		}
 		return fmt.Sprintf("{name: conformance, tokens: [%s]}", digests(tokens...))
 	}
 	const format = "{name: suite, tokens: [%s]}, {name: clients, tokens: [%s], limits: {requests-per-second: %d, burst: %d}}"

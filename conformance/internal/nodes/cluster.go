@@ -50,6 +50,8 @@ type Config struct {
 	Metrics bool
 	// AccessTokens, if not empty, turns on access control. Each node accepts these tokens, and one for the suite.
 	AccessTokens []string
+	// IssuerKeys, if not empty, is a key set whose JWTs have the identity of AccessTokens. See package jwttest.
+	IssuerKeys string
 	// RequestRate, if not zero, gives AccessTokens a separate identity, which may send this many requests per second.
 	RequestRate int
 	// Backup is the path of a backup from which to restore the nodes. If it is empty, they start without data.
@@ -88,6 +90,7 @@ type Node struct {
 	suiteToken   string
 	clientTokens []string
 	requestRate  int
+	issuers      string // that section of the access file; empty without Config.IssuerKeys
 }
 
 // Start starts a cluster and waits until it grants locks. The caller must call Close, unless there is an error.
@@ -223,6 +226,9 @@ func (n *Node) start(ctx context.Context, cfg Config, peers []string) error {
 		n.suiteToken = NewAccessToken()
 		n.clientTokens = slices.Clone(cfg.AccessTokens)
 		n.requestRate = cfg.RequestRate
+		if err := n.trustKeys(cfg.IssuerKeys); err != nil {
+			return err
+		}
 		if err := n.writeAccessFile(); err != nil {
 			return err
 		}

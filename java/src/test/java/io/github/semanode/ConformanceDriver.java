@@ -40,7 +40,8 @@ final class ConformanceDriver {
             "cleanup",
             "handover",
             "tls",
-            "access-token");
+            "access-token",
+            "jwt");
 
     private final SlewedClock clock = new SlewedClock();
     private final Map<String, Sema> clients = new HashMap<>();
@@ -204,6 +205,9 @@ final class ConformanceDriver {
         }
         if (command.has("accessToken")) {
             builder.token(text(command, "accessToken"));
+        }
+        if (command.has("tokenFile")) {
+            builder.tokenFile(Path.of(text(command, "tokenFile")));
         }
         return builder.build();
     }
