@@ -2,11 +2,12 @@ package access_test
 
 import (
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 )
 
-// The example in docs/operating/access.md is a valid access file.
+// The examples in docs/operating/access.md are valid access files.
 func TestDocumentedFile(t *testing.T) {
 	text, err := os.ReadFile("../docs/operating/access.md")
 	if err != nil {
@@ -19,5 +20,13 @@ func TestDocumentedFile(t *testing.T) {
 	}
 	if p := parse(t, example); p.ByName("operator") == nil {
 		t.Error("the example has no operator")
+	}
+	_, after, _ = strings.Cut(after, "```yaml\n")
+	example, _, _ = strings.Cut(after, "```")
+	if runtime.GOOS == "windows" {
+		example = strings.ReplaceAll(example, ": /", ": C:/")
+	}
+	if !parse(t, example).HasSubject("https://kubernetes.default.svc.cluster.local", "system:serviceaccount:billing:api") {
+		t.Error("the example of JWTs lacks its subject")
 	}
 }

@@ -128,7 +128,7 @@ func expiredJWT(s *scene) {
 	}
 	file.stop()
 	holder.awaitLost().leave().awaitOutcome(protocol.Lost)
-	waiter.awaitOutcome(protocol.Failed)
+	waiter.awaitOutcome(protocol.Failed, protocol.Unavailable) // it cannot cancel its request, so the outcome may be unknown
 	s.awaitLock(job, "an empty queue", func(l nodes.Lock) bool { return len(l.Queue) == 0 })
 	s.rival(holder.Name).release()
 	blocker.release()

@@ -708,6 +708,21 @@ tests:
               summary: "Node a rejected its access file. The previous tokens still work, and the node would not restart."
               runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaaccessfilerejected
 
+  - name: SemaIssuerKeysStale fires after ten minutes
+    interval: 15s
+    input_series:
+      - {series: 'sema_stale_issuers{job="sema", instance="a"}', values: 0x3 2x60}
+      - {series: 'sema_stale_issuers{job="sema", instance="b"}', values: 0x3 1x30 0x30}
+    alert_rule_test:
+      - {alertname: SemaIssuerKeysStale, eval_time: 655s, exp_alerts: []}
+      - alertname: SemaIssuerKeysStale
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {job: sema, instance: a, severity: warning}
+            exp_annotations:
+              summary: "Node a cannot update the keys of a JWT issuer. JWTs with a new key fail, and a withdrawn key still works."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaissuerkeysstale
+
   - name: alerts keep the namespace, and do not mix clusters whose jobs have the same name
     interval: 15s
     input_series:

@@ -6,6 +6,7 @@ connections among the kinds of requests.
 
 - `_cluster`, `_call`, `_lock_calls`, `_results` and `_wire` encode calls, and interpret their results.
 - `_failover` and `_tries` repeat a call until one of its tries has a final response.
+- `_rejections` decides when a rejection of the credentials is final.
 - `_router`, `_nodes`, `_scout` and `_resolve` choose the node of each try.
 - `_long_wait`, `_heartbeats` and `_probes` determine when a waiter leaves its node.
 - `_batch` and `_batch_support` combine concurrent tries into one request.
