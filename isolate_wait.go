@@ -9,6 +9,7 @@ import (
 
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/host/boottime"
+	"github.com/semanode/sema/internal/text/secret"
 )
 
 // acquireQueued acquires the semaphore by waiting in its queue. It also returns the time from which the
@@ -26,7 +27,7 @@ func (c *isolation) acquireQueued(ctx context.Context) (hold Info, sent boottime
 	if last.Position != 0 {
 		err = withHolder(ctx, c.name, last, err)
 	}
-	return Info{}, sent, fmt.Errorf("waiting for %q: %w", c.name, err)
+	return Info{}, sent, fmt.Errorf("waiting for %q: %w", secret.Hide(c.name), err)
 }
 
 // waitInQueue runs wait on another goroutine, so that this one can report its progress to Notify. It returns the last
@@ -93,7 +94,7 @@ func (c *isolation) acquirePolling(ctx context.Context) (Info, boottime.Time, er
 			if holder.Status == OwnedBySomeoneElse {
 				err = withHolder(ctx, c.name, Place{Holder: holder}, err)
 			}
-			return Info{}, sent, fmt.Errorf("acquire %q: %w", c.name, err)
+			return Info{}, sent, fmt.Errorf("acquire %q: %w", secret.Hide(c.name), err)
 		}
 		holder = info
 		switch info.Status {
@@ -126,7 +127,7 @@ func (c *isolation) acquirePolling(ctx context.Context) (Info, boottime.Time, er
 			if info.Status == OwnedBySomeoneElse {
 				err = withHolder(ctx, c.name, Place{Holder: info}, err)
 			}
-			return Info{}, sent, fmt.Errorf("waiting for %q: %w", c.name, err)
+			return Info{}, sent, fmt.Errorf("waiting for %q: %w", secret.Hide(c.name), err)
 		}
 	}
 }

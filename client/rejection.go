@@ -49,7 +49,7 @@ func (t *retryState) mayBeAcceptedElsewhere(err error) bool {
 	if t.keepsOrFrees() {
 		return rejectsCaller(err)
 	}
-	return errors.Is(err, sema.ErrUnauthenticated)
+	return errors.Is(err, sema.ErrUnauthenticated) && !t.nodes.local
 }
 
 func (t *retryState) keepsOrFrees() bool { return t.kind == renewCall || t.kind == releaseCall }

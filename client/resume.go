@@ -11,6 +11,7 @@ import (
 	"github.com/semanode/sema/internal/host/boottime"
 	"github.com/semanode/sema/internal/lease"
 	"github.com/semanode/sema/internal/lease/autorenew"
+	"github.com/semanode/sema/internal/text/secret"
 )
 
 // ResumeOptions configures [Client.Resume]. The zero value is ready to use. All other settings, such as the TTL, are
@@ -39,7 +40,7 @@ var errSlowResume = apierror.WithKind(sema.ErrNoLeader, errors.New("the response
 func (c *Client) Resume(ctx context.Context, name string, token uint64, opts ResumeOptions) (*Lock, error) {
 	l, err := c.resume(ctx, name, token, opts)
 	if err != nil {
-		return nil, fmt.Errorf("resume %q (token %d): %w", name, token, err)
+		return nil, fmt.Errorf("resume %q (token %d): %w", secret.Hide(name), token, err)
 	}
 	l.reportLoss(opts.OnLost)
 	return l, nil

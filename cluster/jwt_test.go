@@ -80,41 +80,44 @@ func watchUntil(ctx context.Context, c *client.Client, name string) error {
 
 func TestLockOutlivesItsJWTs(t *testing.T) {
 	testutil.Slow(t)
-	for _, unary := range []bool{false, true} {
-		simulate(t, func(t *testing.T) {
-			h := startWithIssuer(t, 3)
-			c := h.connect(client.Config{Unary: unary, TokenSource: func() (string, error) { return issuerKey.AcceptedFor(20 * time.Second), nil }})
-			holder, err := c.Lock(t.Context(), "job", client.LockOptions{})
-			testutil.Must(t, err)
-			granted := make(chan string, 2)
-			queue := func(c *client.Client, owner string) {
-				go func() {
-					if lock, err := c.Lock(t.Context(), "job", client.LockOptions{Owner: owner}); err == nil {
-						granted <- owner
-						_ = lock.Unlock(t.Context())
-					}
-				}()
-				time.Sleep(time.Second)
-			}
-			queue(c, "first")
-			queue(h.clientAs(worker), "second")
-			watched := make(chan error, 1)
-			go func() { watched <- watchUntil(t.Context(), c, "last") }()
+	t.Run("stream", func(t *testing.T) { testLockOutlivesItsJWTs(t, false) })
+	t.Run("unary", func(t *testing.T) { testLockOutlivesItsJWTs(t, true) })
+}
 
-			time.Sleep(90 * time.Second)
-			acquire(t, h.leader(), "last", "me", time.Hour)
-			testutil.Must(t, testutil.Receive(t, "the watch", watched))
-			testutil.Must(t, holder.Unlock(t.Context()))
-			for _, want := range []string{"first", "second"} {
-				if got := testutil.Receive(t, "a grant", granted); got != want {
-					t.Errorf("%s got the lock, want %s", got, want)
+func testLockOutlivesItsJWTs(t *testing.T, unary bool) {
+	simulate(t, func(t *testing.T) {
+		h := startWithIssuer(t, 3)
+		c := h.connect(client.Config{Unary: unary, TokenSource: func() (string, error) { return issuerKey.AcceptedFor(20 * time.Second), nil }})
+		holder, err := c.Lock(t.Context(), "job", client.LockOptions{})
+		testutil.Must(t, err)
+		granted := make(chan string, 2)
+		queue := func(c *client.Client, owner string) {
+			go func() {
+				if lock, err := c.Lock(t.Context(), "job", client.LockOptions{Owner: owner}); err == nil {
+					granted <- owner
+					_ = lock.Unlock(t.Context())
 				}
+			}()
+			time.Sleep(time.Second)
+		}
+		queue(c, "first")
+		queue(h.clientAs(worker), "second")
+		watched := make(chan error, 1)
+		go func() { watched <- watchUntil(t.Context(), c, "last") }()
+
+		time.Sleep(90 * time.Second)
+		acquire(t, h.leader(), "last", "me", time.Hour)
+		testutil.Must(t, testutil.Receive(t, "the watch", watched))
+		testutil.Must(t, holder.Unlock(t.Context()))
+		for _, want := range []string{"first", "second"} {
+			if got := testutil.Receive(t, "a grant", granted); got != want {
+				t.Errorf("%s got the lock, want %s", got, want)
 			}
-			if strings.Contains(h.logged.String(), "denied") {
-				t.Error("a routine expiry was logged as a denial")
-			}
-		})
-	}
+		}
+		if strings.Contains(h.logged.String(), "denied") {
+			t.Error("a routine expiry was logged as a denial")
+		}
+	})
 }
 
 func TestIdentityKeepsItsLockWhenItMigratesToJWTs(t *testing.T) {
@@ -128,20 +131,24 @@ func TestIdentityKeepsItsLockWhenItMigratesToJWTs(t *testing.T) {
 	})
 }
 
-// HTTP repeats a wait and a watch inside the node. That must neither outlast the JWT nor delay the response.
-func TestExpiryEndsHTTPRequestsAsClosed(t *testing.T) {
+// HTTP repeats a wait and a watch inside the node. That must neither outlast the JWT nor delay the response. The
+// outcome of the wait is unknown, because its waiter keeps its queue position for a retry.
+func TestExpiryEndsHTTPWaitsAndWatches(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startWithIssuer(t, 1)
 		acquire(t, h.leader(), "job", "holder", time.Hour)
-		for _, request := range [][3]string{{"POST", "/v1/acquire", `{"name": "job", "owner": "me", "wait": "5m"}`}, {"GET", "/v1/watch"}} {
+		for code, request := range map[string][3]string{
+			"OUTCOME_UNKNOWN": {"POST", "/v1/acquire", `{"name": "job", "owner": "me", "wait": "5m"}`},
+			"CLOSED":          {"GET", "/v1/watch"},
+		} {
 			began := time.Now()
 			token := issuerKey.AcceptedFor(10 * time.Second)
 			_, body := h.overHTTP(token, request[0], request[1], request[2])
 			if took := time.Since(began); !strings.Contains(body, "the JWT expired during the request") || took > 11*time.Second {
 				t.Errorf("%s: after %v, got %s", request[1], took, body)
 			}
-			if !strings.Contains(body, `"CLOSED"`) {
-				t.Errorf("%s: got %s, want CLOSED", request[1], body)
+			if !strings.Contains(body, code) {
+				t.Errorf("%s: got %s, want %s", request[1], body, code)
 			}
 			if status, body := h.overHTTP(token, request[0], request[1], request[2]); status != http.StatusUnauthorized {
 				t.Errorf("%s with the expired JWT: got %d %s", request[1], status, body)
@@ -170,6 +177,7 @@ func TestUnknownKeyIsClosedAtOnceAndExecutesNothing(t *testing.T) {
 			for name, connect := range adaptertest.Adapters {
 				began := time.Now()
 				req := wire.AcquireRequest{Name: "job", Owner: "me", Timeout: time.Hour, Attempt: firstAttempt()}
+				req.Attempt.LowestOpen = req.Attempt.Seq
 				call := req.Call(wire.MethodAcquire)
 				connect(t, adaptertest.Target{Addr: node.GRPCAddr(), Token: token, Dial: h.network.Dial})(testContext(t), &call)
 				if took := time.Since(began); !errors.Is(call.Err, sema.ErrClosed) || took > time.Second {
@@ -248,6 +256,7 @@ func TestJWTAppearsInNoLockErrorLogOrTrace(t *testing.T) {
 		token := issuerKey.Sign(jwttest.Claims{"jti": nil, "aud": nil, "sub": nil, "iss": nil}) // short enough for a name
 		recorder := tracetest.NewSpanRecorder()
 		provider := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))
+		work := func(context.Context, sema.Info) (int, error) { return 0, nil }
 		var shown []any
 		for _, tc := range []struct {
 			credential, name, owner string
@@ -263,7 +272,8 @@ func TestJWTAppearsInNoLockErrorLogOrTrace(t *testing.T) {
 			if !errors.Is(err, tc.want) {
 				t.Errorf("got %v, want %v", err, tc.want)
 			}
-			shown = append(shown, err)
+			_, isolateErr := sema.Isolate(testContext(t), c, tc.name, tc.owner, work, sema.IsolateOptions{})
+			shown = append(shown, err, isolateErr)
 		}
 		for _, span := range recorder.Ended() {
 			shown = append(shown, span.Status(), span.Events())

@@ -24,6 +24,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 class SettingsTest {
     private static final String SECRET = "Ab3-".repeat(12);
     private static final String TOKEN = "sema_" + SECRET;
+    private static final String JWT = "eyJhbGciOiJFUzI1NiJ9.eyJzdWIiOiJhcGkifQ." + SECRET;
     private static final String OTHER_TOKEN = "sema_" + "Xy7_".repeat(12);
 
     private final Map<String, String> variables = new HashMap<>();
@@ -160,6 +161,27 @@ class SettingsTest {
     void rejectsMisplacedTokenWithoutShowingIt(String variable) {
         variables.put("SEMANODE_" + variable, TOKEN);
         assertInvalid("contains an access token");
+    }
+
+    @Test
+    void acceptsJwtOfLimitedSize() {
+        builder.token(JWT + "\r\n");
+        assertThat(token()).isEqualTo(JWT);
+        builder.token(JWT + "x".repeat(8192));
+        assertInvalid("at most 8 KiB");
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"ENDPOINTS", "TLS_CA", "TLS_CERT", "TLS_SERVER_NAME", "TOKEN_FILE"})
+    void rejectsMisplacedJwt(String variable) {
+        variables.put("SEMANODE_" + variable, JWT);
+        assertInvalid("contains an access token");
+    }
+
+    @Test
+    void exceptionHidesJwtInLockName() {
+        assertThat(new InvalidRequestException("lock " + JWT + ": invalid", JWT))
+                .hasMessage("lock (not shown): invalid");
     }
 
     @Test
