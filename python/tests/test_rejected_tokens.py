@@ -65,13 +65,33 @@ async def test_rejection_by_all_nodes_is_final(send: Send, code: str) -> None:
     assert [len(node.requests) for node in nodes] == [1, 1, 1, 1]
 
 
-@codes
 @pytest.mark.parametrize("wait", [0, 20])
 @in_virtual_time
-async def test_new_acquire_fails_at_the_first_rejection(code: str, wait: float) -> None:
-    async with connected(rejecting(code), accepting()) as backend:
-        with pytest.raises(ERRORS[code]):
+async def test_new_acquire_fails_at_the_first_denial(wait: float) -> None:
+    async with connected(rejecting("DENIED"), accepting()) as backend:
+        with pytest.raises(semanode.Denied):
             await backend.acquire(REQUEST, Attempt("c", 1, 1), wait)
+
+
+@pytest.mark.parametrize("wait", [0, 20])
+@in_virtual_time
+async def test_new_acquire_outlasts_one_rejecting_node_during_an_election(wait: float) -> None:
+    """Motivation: a node with a wrong clock rejects every JWT."""
+    no_leader = 0, 503, {"error": {"code": "NOT_LEADER", "message": "no leader"}}
+    replies = itertools.chain([no_leader] * 5, itertools.repeat(success(0)))
+    electing = FakeNode(lambda *_: next(replies), leader="other")
+    async with connected(rejecting("UNAUTHENTICATED"), electing) as backend:
+        await backend.acquire(REQUEST, Attempt("c", 1, 1), wait)
+
+
+@pytest.mark.parametrize("count", [1, 3])
+@in_virtual_time
+async def test_new_acquire_fails_after_four_rejections(count: int) -> None:
+    nodes = [rejecting("UNAUTHENTICATED") for _ in range(count)]
+    async with connected(*nodes) as backend:
+        with pytest.raises(semanode.Unauthenticated):
+            await backend.acquire(REQUEST, Attempt("c", 1, 1), 0)
+    assert sum(len(node.requests) for node in nodes) == 4
 
 
 @codes

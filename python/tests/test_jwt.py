@@ -1,0 +1,46 @@
+"""A JWT is accepted as an access token, and appears in no error if it is passed in another place."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from scripted import ScriptedNode, error
+
+from semanode import Client, InvalidRequest, Unauthenticated
+
+JWT = "eyJhbGciOiJFUzI1NiJ9.eyJzdWIiOiJhcGkifQ." + "Ab3-" * 20
+
+
+def test_jwt_in_a_file_is_sent_and_its_rejection_is_final_despite_a_dead_node(tmp_path: Path) -> None:
+    file = tmp_path / "token"
+    file.write_bytes(f"{JWT}\r\n".encode("utf-8-sig"))
+    with ScriptedNode(None) as stopped:
+        pass
+    with ScriptedNode(error(401, "UNAUTHENTICATED")) as node:
+        with pytest.raises(Unauthenticated):
+            Client([node.address, stopped.address], token_file=file).get("a")
+        assert f"Authorization: Bearer {JWT}\r\n" in node.requests[0]["head"]
+
+
+@pytest.mark.parametrize("token", [JWT + "x" * 8192, JWT.rpartition(".")[0] + "."], ids=["too large", "unsigned"])
+def test_invalid_jwt_is_rejected(token: str) -> None:
+    with pytest.raises(InvalidRequest, match="a signed JWT of at most 8 KiB"):
+        Client(token=token)
+
+
+@pytest.mark.parametrize("setting", ["endpoints", "ca", "cert", "token_file"])
+def test_jwt_in_another_setting_is_rejected_and_hidden(setting: str) -> None:
+    settings: dict[str, Any] = {setting: JWT}
+    with pytest.raises(InvalidRequest, match=r"contains a JWT|cannot read the token file") as raised:
+        Client(**settings)
+    assert "eyJ" not in str(raised.value)
+
+
+def test_error_hides_a_jwt_in_the_name_of_a_lock() -> None:
+    with (
+        ScriptedNode(error(400, "INVALID")) as node,
+        pytest.raises(InvalidRequest) as raised,
+        Client(node.address).lock(f"jobs/{JWT}"),
+    ):
+        pass
+    assert "eyJ" not in f"{raised.value} {raised.value!r} {vars(raised.value)}"

@@ -1,0 +1,51 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { test } from "node:test";
+import { inspect } from "node:util";
+import { Client, InvalidRequestError, UnauthenticatedError } from "../dist/esm/index.js";
+import { decodeToken } from "../dist/esm/settings.js";
+import { failure, grant, inTurn, mockNode } from "./mock.js";
+
+const JWT = `eyJhbGciOiJFUzI1NiJ9.eyJzdWIiOiJhcGkifQ.${"Ab3-".repeat(20)}`;
+const reject = () => failure(401, "UNAUTHENTICATED");
+const work = () => "done";
+
+/** Returns a check for an InvalidRequestError that does not show the JWT. */
+const hiding = (message) => (error) =>
+  error instanceof InvalidRequestError && message.test(error.message) && !inspect(error).includes("eyJ");
+
+test("a signed JWT of at most 8 KiB is an access token", () => {
+  assert.equal(decodeToken(Buffer.from(`\uFEFF${JWT}\r\n`)), JWT);
+  for (const token of [JWT + "x".repeat(8192), JWT.slice(0, JWT.lastIndexOf(".") + 1)]) {
+    assert.throws(() => new Client({ token }), hiding(/a signed JWT of at most 8 KiB/));
+  }
+});
+
+test("a JWT in another setting is rejected and hidden", () => {
+  for (const setting of ["endpoints", "ca", "cert", "serverName"]) {
+    assert.throws(() => new Client({ [setting]: JWT }), hiding(/contains a JWT/), setting);
+  }
+  assert.throws(() => new Client({ tokenFile: JWT }), hiding(/cannot read the token file/));
+});
+
+test("an error hides a JWT in the name of a lock", async (t) => {
+  const node = await mockNode(t, { acquire: () => failure(400, "INVALID") });
+  await assert.rejects(node.client().withLock(`jobs/${JWT}`, work), hiding(/INVALID/));
+});
+
+test("a new acquire outlasts one rejecting node during an election", async (t) => {
+  const noLeader = Array(5).fill(() => failure(503, "NOT_LEADER"));
+  const rejecting = await mockNode(t, { acquire: reject });
+  const electing = await mockNode(t, { acquire: inTurn(...noLeader, (body) => grant(body)) });
+  const client = rejecting.client({ endpoints: [rejecting.endpoint, electing.endpoint], token: JWT });
+  assert.equal(await client.withLock("a", work), "done");
+});
+
+test("a rejection by all reachable nodes is final", async (t) => {
+  const node = await mockNode(t, { acquire: reject });
+  const stopped = await mockNode(t);
+  await once(stopped.server.close(), "close");
+  const client = node.client({ endpoints: [node.endpoint, stopped.endpoint], token: JWT });
+  await assert.rejects(client.withLock("a", work), UnauthenticatedError);
+  assert.equal(node.bodies("acquire").length, 4);
+});
