@@ -302,8 +302,12 @@ func TestRejectionsAreNotRetried(t *testing.T) {
 			if !apierror.Documented(err) || errors.Is(err, sema.ErrOutcomeUnknown) || err.Error() != nodeErr.Error() {
 				t.Errorf("%v: got %v", nodeErr, err)
 			}
-			if n := len(node.Requests()); n != 1 {
-				t.Errorf("%v: got %d requests, want 1", nodeErr, n)
+			want := 1
+			if nodeErr == sema.ErrUnauthenticated { // the endpoint may be a load balancer, and another node may accept the call
+				want = 4
+			}
+			if n := len(node.Requests()); n != want {
+				t.Errorf("%v: got %d requests, want %d", nodeErr, n, want)
 			}
 		}
 	})

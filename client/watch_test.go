@@ -254,7 +254,9 @@ func TestWatchFinalErrors(t *testing.T) {
 	} {
 		t.Run(what, virtual(func(t *testing.T) {
 			node := serve(t, nil)
-			if tc.nodeErr != nil {
+			if tc.nodeErr == sema.ErrUnauthenticated { // only a repeated rejection is final
+				node.Intercept(func(context.Context, any, func() error) error { return tc.nodeErr })
+			} else if tc.nodeErr != nil {
 				node.failNext(tc.nodeErr)
 			}
 			if err := startWatch(withTimeout(t, time.Minute), t, dial(t, node.addr), tc.prefix).end(); !errors.Is(err, tc.want) {

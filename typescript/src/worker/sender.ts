@@ -2,7 +2,14 @@
 // A late try is followed by another and stays open: the first result counts.
 
 import { monotonic } from "../clock.js";
-import { LockRevokedError, messageOf, NotHeldError, OutcomeUnknownError, SemaError, UnauthenticatedError } from "../errors.js";
+import {
+  LockRevokedError,
+  messageOf,
+  NotHeldError,
+  OutcomeUnknownError,
+  SemaError,
+  UnauthenticatedError,
+} from "../errors.js";
 import type { Fields } from "../protocol.js";
 import { type Call, keepsLockOrPosition } from "./call.js";
 import type { Cluster } from "./cluster.js";
@@ -197,7 +204,8 @@ export class Sender {
       if (!timer) this.#leaveOpen(open);
     }
 
-    if (failure.rejection) { // the retry budget would only delay the error
+    if (failure.rejection) {
+      // the retry budget would only delay the error
       await sleep(time, this.#scope);
       return;
     }
