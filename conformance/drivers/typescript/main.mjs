@@ -14,7 +14,8 @@ const semanode = await import(packageURL.href);
 /**
  * @typedef {InstanceType<typeof semanode.Client>} Client
  * @typedef {import("../../../typescript/dist/index.js").Lock} Lock
- * @typedef {{ endpoints: string[], ca?: string, cert?: string, serverName?: string, token?: string }} ClientOptions
+ * @typedef {{ token?: string, tokenFile?: string }} Tokens
+ * @typedef {{ endpoints: string[], ca?: string, cert?: string, serverName?: string } & Tokens} ClientOptions
  * @typedef {object} Acquire The fields of an acquire command. Durations are in microseconds.
  * @property {string} id
  * @property {string} name
