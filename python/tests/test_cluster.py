@@ -328,7 +328,6 @@ async def test_overloaded_response_delays_the_retry() -> None:
     ("response", "kind"),
     [
         (error(400, "INVALID"), InvalidRequest),
-        (error(401, "UNAUTHENTICATED"), Unauthenticated),
         (error(403, "DENIED"), Denied),
         (error(404, "NO_SUCH_PATH"), Upgrading),
         (error(409, "NOT_HELD"), NotHeld),
