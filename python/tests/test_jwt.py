@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 from scripted import ScriptedNode, error
 
-from semanode import Client, InvalidRequest, Unauthenticated
+from semanode import Client, InvalidRequest, Unauthenticated, _settings
+from semanode._transport._cluster import Cluster
 
 JWT = "eyJhbGciOiJFUzI1NiJ9.eyJzdWIiOiJhcGkifQ." + "Ab3-" * 20
 
@@ -17,16 +18,17 @@ def test_jwt_in_a_file_is_sent_and_its_rejection_is_final_despite_a_dead_node(tm
     file = tmp_path / "token"
     file.write_bytes(f"{JWT}\r\n".encode("utf-8-sig"))
 
-    async def main() -> None:
-        with socket.socket() as closed_port:
-            closed_port.bind(("127.0.0.1", 0))
-            dead = f"127.0.0.1:{closed_port.getsockname()[1]}"
-            async with ScriptedNode(error(401, "UNAUTHENTICATED")) as node:
-                with pytest.raises(Unauthenticated):
-                    await Client([node.address, dead], token_file=file).get("a")
+    async def main(dead: str) -> None:
+        async with ScriptedNode(error(401, "UNAUTHENTICATED")) as node:
+            backend = Cluster(_settings.read([node.address, dead], token_file=file))
+            with pytest.raises(Unauthenticated):
+                await backend.get("a", 0)
+            await backend.close()
         assert f"Authorization: Bearer {JWT}\r\n" in node.requests[0]["head"]
 
-    asyncio.run(main())
+    with socket.socket() as closed_port:
+        closed_port.bind(("127.0.0.1", 0))
+        asyncio.run(main(f"127.0.0.1:{closed_port.getsockname()[1]}"))
 
 
 @pytest.mark.parametrize("token", [JWT + "x" * 8192, JWT.rpartition(".")[0] + "."], ids=["too large", "unsigned"])
