@@ -63,7 +63,8 @@ func (l keyLocation) download(ctx context.Context) ([]byte, error) {
 		return nil, err
 	}
 	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
-	resp, err := transport.RoundTrip(req) // unlike an http.Client, it follows no redirect
+	defer transport.CloseIdleConnections() // also ends a stalled handshake, which outlives ctx
+	resp, err := transport.RoundTrip(req)  // unlike an http.Client, it follows no redirect
 	if err != nil {
 		return nil, err
 	}

@@ -6,8 +6,11 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/identity"
 )
 
 func TestRejectedAuthorizationNamesItsCause(t *testing.T) {
@@ -30,5 +33,26 @@ func TestRejectedAuthorizationNamesItsCause(t *testing.T) {
 		if !errors.Is(err, sema.ErrUnauthenticated) || !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("%s: got %v, want ErrUnauthenticated with %q", name, err, tc.want)
 		}
+	}
+}
+
+// HTTP derives an idempotency key from the identity before the request is authorized.
+func TestFailedAuthenticationOutlastsNewRules(t *testing.T) {
+	caller := authenticated(t)
+	underEarlierRules := &authentication{policy: new(access.Policy), err: sema.ErrUnauthenticated}
+	caller.auth.Store(underEarlierRules)
+	if err := caller.authenticate().err; !errors.Is(err, sema.ErrUnauthenticated) {
+		t.Errorf("got %v, want ErrUnauthenticated", err)
+	}
+}
+
+// HTTP repeats a wait or a watch with the same Caller.
+func TestRememberedAuthenticationExpires(t *testing.T) {
+	caller := authenticated(t)
+	remembered := *caller.authenticate()
+	remembered.until = time.Now().Add(-time.Second)
+	caller.auth.Store(&remembered)
+	if err := caller.authenticate().err; !errors.Is(err, identity.ErrExpired) {
+		t.Errorf("got %v, want ErrExpired", err)
 	}
 }
