@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/semanode/sema"
@@ -25,10 +26,11 @@ const minReleaseRepeats = 3
 type tryOutcome int
 
 const (
-	nodeMayAccept   tryOutcome = iota // it has not been tried, or has returned a temporary error
-	nodeRejected                      // it has rejected the call's credentials or permissions
-	nodeUnreachable                   // it is down or frozen
-	nodeTimedOut                      // it is connected, but has not responded in time
+	nodeUntried     tryOutcome = iota
+	nodeMayAccept              // it has returned a temporary error
+	nodeRejected               // it has rejected the call's credentials or permissions
+	nodeUnreachable            // it is down or frozen
+	nodeTimedOut               // it is connected, but has not responded in time
 )
 
 // accessRejections records the nodes that have rejected a call's credentials or permissions.
@@ -104,6 +106,13 @@ func (t *retryState) finalRejection() error {
 		return nil
 	}
 	count := t.nodes.countOutcomes(t.rejected.outcomes)
+	if count[nodeUntried] > 0 {
+		return nil
+	}
+	mostReject := count[nodeRejected] > count[nodeMayAccept]+count[nodeTimedOut]
+	if mostReject && !t.keepsOrFrees() { // a proxy can return temporary errors for as long as its node is down
+		return t.giveUpError(t.rejected.last)
+	}
 	if count[nodeMayAccept] > 0 {
 		return nil
 	}
@@ -148,10 +157,14 @@ func (t *retryState) tryEndpoint(ctx context.Context, n *node, try tryFunc) (lea
 	if err != nil {
 		return "", false, err
 	}
-	defer conn.renewals.Done()
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(t.life, cancel)() // Close waits for the tries on a substitute that has been replaced
+	end := sync.OnceFunc(func() {
+		cancel()
+		conn.renewals.Done()
+	})
+	defer end()
+	// Close waits for the tries on a substitute that has been replaced, and the loop of a watch may be calling it.
+	defer context.AfterFunc(t.life, end)()
 	leader, sent, err = try(ctx, conn, t.maybeApplied)
 	t.nodes.setRejected(conn, rejectsCaller(err) || conn.silent())
 	return leader, sent, err

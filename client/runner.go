@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/text/secret"
 	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/semaslog"
 )
@@ -83,7 +84,7 @@ func (r *runner) runOnce(ctx context.Context) {
 	case isPermanent(err), neverAuthenticated:
 		r.fail(err)
 	case ctx.Err() == nil:
-		r.log.Warn("cannot acquire the lock, retrying", "name", r.name, "error", err)
+		r.log.Warn("cannot acquire the lock, retrying", "name", secret.Hide(r.name), "error", err)
 	}
 }
 

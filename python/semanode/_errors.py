@@ -17,7 +17,7 @@ class SemaError(Exception):
     """The base class of all errors of this package."""
 
     def __init__(self, message: str, *, name: str = "", nodes: Sequence[str] = ()) -> None:
-        super().__init__(_jwt.hide(message))
+        super().__init__(_jwt.hide(str(message)))
         self.name = _jwt.hide(name)
         """The name of the lock, or "" if the error does not concern one."""
         self.nodes = tuple(nodes)

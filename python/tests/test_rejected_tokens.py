@@ -84,6 +84,15 @@ async def test_new_acquire_outlasts_one_rejecting_node_during_an_election(wait: 
         await backend.acquire(REQUEST, Attempt("c", 1, 1), wait)
 
 
+@calls
+@in_virtual_time
+async def test_call_reaches_the_last_of_five_nodes(send: Send) -> None:
+    last = accepting()
+    async with connected(*(rejecting("UNAUTHENTICATED") for _ in range(4)), last) as backend:
+        await send(backend)
+    assert len(last.requests) == 1
+
+
 @pytest.mark.parametrize("count", [1, 3])
 @in_virtual_time
 async def test_new_acquire_fails_after_four_rejections(count: int) -> None:

@@ -7,7 +7,7 @@ export class SemaError extends Error {
   declare readonly lockName?: string;
 
   constructor(message: string, details: object = {}) {
-    super(hideJwts(message));
+    super(hideJwts(String(message ?? "")));
     Object.assign(this, details);
     if (typeof this.lockName === "string") this.lockName = hideJwts(this.lockName);
   }

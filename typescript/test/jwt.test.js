@@ -49,3 +49,11 @@ test("a rejection by all reachable nodes is final", async (t) => {
   await assert.rejects(client.withLock("a", work), UnauthenticatedError);
   assert.equal(node.bodies("acquire").length, 4);
 });
+
+test("a new acquire reaches the last of five nodes", async (t) => {
+  let tries = 0;
+  const acquire = (body) => (++tries < 5 ? reject() : grant(body));
+  const nodes = await Promise.all(Array.from({ length: 5 }, () => mockNode(t, { acquire })));
+  const client = nodes[0].client({ endpoints: nodes.map((node) => node.endpoint), token: JWT });
+  assert.equal(await client.withLock("a", work), "done");
+});

@@ -36,4 +36,5 @@ class Rejections:
     def are_final(self, nodes: int) -> bool:
         """Report whether most of the reachable nodes reject the call. `nodes` is the number of all nodes."""
         reachable = nodes - len(self._unreachable)
-        return self._count >= MIN_REJECTIONS and 2 * len(self._rejecting) > reachable
+        has_tried_all = self._count >= max(MIN_REJECTIONS, reachable)
+        return has_tried_all and 2 * len(self._rejecting) > reachable

@@ -29,6 +29,7 @@ export class Rejections {
   /** Reports whether most of the reachable nodes reject the call. `nodes` is the number of all nodes. */
   areFinal(nodes: number): boolean {
     const reachable = nodes - this.#unreachable.size;
-    return this.#count >= MIN_REJECTIONS && 2 * this.#rejecting.size > reachable;
+    const hasTriedAll = this.#count >= Math.max(MIN_REJECTIONS, reachable);
+    return hasTriedAll && 2 * this.#rejecting.size > reachable;
   }
 }

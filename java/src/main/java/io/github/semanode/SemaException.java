@@ -13,7 +13,7 @@ public class SemaException extends RuntimeException {
     /** Creates an exception for the given lock, or for none if the name is null. */
     public SemaException(String message, @Nullable String lockName) {
         super(Secrets.hideJwts(message));
-        this.lockName = lockName;
+        this.lockName = Secrets.hideJwts(lockName);
     }
 
     /** Creates an exception that has a cause and concerns no particular lock. */
