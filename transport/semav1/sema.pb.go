@@ -233,7 +233,7 @@ const (
 	// The attempt can no longer be granted: its lock has ended, it was rejected or undone, or the client
 	// has acknowledged it. To keep trying, start a new attempt.
 	ErrorCode_ATTEMPT_FINISHED ErrorCode = 7 // ABORTED
-	// The node is shutting down. Retry at another node.
+	// The node is shutting down, lacks the key of the caller's JWT, or that JWT has just expired. Retry at another node.
 	ErrorCode_CLOSED ErrorCode = 8 // UNAVAILABLE
 	// The membership change is not allowed, or the node is not a member.
 	ErrorCode_MEMBERSHIP ErrorCode = 9 // FAILED_PRECONDITION
