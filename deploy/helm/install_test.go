@@ -37,7 +37,8 @@ func TestInstallWithCertManager(t *testing.T) {
 	h.Run(pause)
 	h.wantFailure(upgrade+"podAnnotations.restart=now", "rollout is paused")
 
-	h.Run("helm uninstall semanode -n sema --wait --cascade foreground")
+	h.Run("helm uninstall semanode -n sema") // with --wait, Helm 4 can miss a deletion and fail
+	h.Await(`pods=$(kubectl -n sema get pods -o name) && ! echo "$pods" | grep -q 'semanode-[0-9]'`)
 	h.wantFailure("helm install semanode deploy/helm/semanode -n sema --set "+single, reason)
 	h.Run(strings.Replace(h.claimCommand(), "sema-backups", "data-semanode-3", 1)) // as if the cluster had grown
 	h.wantFailure(install, "the claim data-semanode-3 would have no pod")
