@@ -57,3 +57,13 @@ test("a new acquire reaches the last of five nodes", async (t) => {
   const client = nodes[0].client({ endpoints: nodes.map((node) => node.endpoint), token: JWT });
   assert.equal(await client.withLock("a", work), "done");
 });
+
+// Unlike an acquire that waits without a limit, a read does not start again after it has failed.
+test("a read outlasts one rejecting node during an election", async (t) => {
+  const noLeader = Array(5).fill(() => failure(503, "NOT_LEADER"));
+  const free = ({ name }) => [200, { name, holders: [], holding: 0, waiting: 0 }];
+  const rejecting = await mockNode(t, { get: reject });
+  const electing = await mockNode(t, { get: inTurn(...noLeader, free) });
+  const client = rejecting.client({ endpoints: [rejecting.endpoint, electing.endpoint], token: JWT });
+  assert.deepEqual((await client.get("a")).holders, []);
+});
