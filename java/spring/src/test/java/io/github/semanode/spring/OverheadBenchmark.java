@@ -14,7 +14,7 @@ import org.junit.jupiter.params.provider.EnumSource;
 
 /** Prints the median time of a deposit with the annotation, and with a hand-written lock and token check. */
 class OverheadBenchmark {
-    private static final int CALLS = 3000;
+    private static final int CALLS = 500;
 
     @ParameterizedTest
     @EnumSource(names = {"JPA_POSTGRES", "JPA_MYSQL"})
