@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semanode/sema/internal/host/boottime"
-	"github.com/semanode/sema/internal/lease"
-	"github.com/semanode/sema/internal/lease/autorenew"
-	"github.com/semanode/sema/internal/nesting"
+	"github.com/semanode/sema/internal/core/lease"
+	"github.com/semanode/sema/internal/core/lease/autorenew"
+	"github.com/semanode/sema/internal/core/nesting"
+	"github.com/semanode/sema/internal/lib/system/boottime"
 )
 
 // DriftMargin returns how long before the end of the TTL a holder must consider its lock lost. The

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/lease"
+	"github.com/semanode/sema/internal/core/lease"
 	"github.com/semanode/sema/internal/testutil"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/internal/client/session"
 )
 
 // sharer is a [sema.Sharer] that can undo an acquire, like the fork of a node.

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/host/boottime"
-	"github.com/semanode/sema/internal/text/secret"
+	"github.com/semanode/sema/internal/core/apierror"
+	"github.com/semanode/sema/internal/lib/system/boottime"
+	"github.com/semanode/sema/internal/lib/text/secret"
 )
 
 // acquireQueued acquires the semaphore by waiting in its queue. It also returns the time from which the

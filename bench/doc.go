@@ -55,7 +55,7 @@
 // The Java cases differ, because a JVM needs a long warm-up: their systems and clients start once and
 // keep running for all rounds.
 //
-// Package internal/load generates the load, as it does for semanode bench. Workers in separate
+// Package internal/testkit/load generates the load, as it does for semanode bench. Workers in separate
 // processes run a plain loop instead, and the other languages have scripts in their bench directories.
 //
 // # Output and cleanup

@@ -17,7 +17,7 @@ import (
 
 	"github.com/semanode/sema/bench/internal/peer"
 	"github.com/semanode/sema/bench/internal/report"
-	"github.com/semanode/sema/internal/host/tuning"
+	"github.com/semanode/sema/internal/lib/system/tuning"
 )
 
 //go:embed benchmarks.md.tmpl

@@ -18,7 +18,7 @@ import (
 	"github.com/semanode/sema/bench/internal/peer"
 	"github.com/semanode/sema/bench/internal/proc"
 	"github.com/semanode/sema/bench/internal/report"
-	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/testkit/load"
 )
 
 // TestMain lets the test binary act as the benchmark's child processes.

@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema/bench/internal/delay"
 	"github.com/semanode/sema/bench/internal/peer"
 	"github.com/semanode/sema/bench/internal/report"
-	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/testkit/load"
 )
 
 // openLoop starts operations at random times, whether or not the earlier ones have finished. The even

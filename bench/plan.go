@@ -15,7 +15,7 @@ import (
 	"github.com/semanode/sema/bench/internal/peer"
 	"github.com/semanode/sema/bench/internal/report"
 	"github.com/semanode/sema/bench/internal/workload"
-	"github.com/semanode/sema/internal/host/tuning"
+	"github.com/semanode/sema/internal/lib/system/tuning"
 )
 
 // bench is one run of the program, with all requested measurements.

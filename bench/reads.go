@@ -15,7 +15,7 @@ import (
 	"github.com/semanode/sema/bench/internal/peer"
 	"github.com/semanode/sema/bench/internal/report"
 	"github.com/semanode/sema/bench/internal/stat"
-	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/testkit/load"
 )
 
 // readEnvironments returns the delays and loads of the reads case: nodes in different zones.

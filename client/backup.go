@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/internal/core/apierror"
 )
 
 // saveIdleTimeout is how long a node may pause between two chunks of a backup. The node reads the
@@ -26,11 +26,11 @@ var errSaveStalled = status.Errorf(codes.Unavailable, "no backup data received f
 // change that was acknowledged before the call, and the cluster keeps serving while it is taken.
 // Save tries nodes until one starts sending or ctx is done.
 //
-// If Save returns an error, discard whatever it wrote. [backup.Read] checks whether a file is
+// If Save returns an error, discard whatever it wrote. [cluster.ReadBackup] checks whether a file is
 // complete. If the node is already sending another backup, Save returns [sema.ErrOverloaded]. So does
 // a stale backup of a node that has not applied its log since it started.
 //
-// [backup.Read]: https://pkg.go.dev/github.com/semanode/sema/backup#Read
+// [cluster.ReadBackup]: https://pkg.go.dev/github.com/semanode/sema/cluster#ReadBackup
 func (c *Client) Save(ctx context.Context, req sema.SaveRequest, to io.Writer) error {
 	w := &countingWriter{to: settlingWriter{to, c.caller.first}}
 	_, err := c.caller.invoke(ctx, readCall, func(ctx context.Context, n *node, _ bool) (leader string, sent bool, err error) {

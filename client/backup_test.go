@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/client/rpcclient"
 )
 
 // backupSender is a node that sends a backup in chunks, with a pause before each.

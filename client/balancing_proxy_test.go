@@ -15,9 +15,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/retry"
-	"github.com/semanode/sema/internal/wakeup"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/client/retry"
+	"github.com/semanode/sema/internal/lib/wakeup"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // balancingProxy emulates an HTTP/2 proxy with health checks. One node serves all requests.

@@ -18,7 +18,7 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 func TestClientImplementsService(t *testing.T) {

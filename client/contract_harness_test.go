@@ -17,9 +17,9 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/internal/host/gate"
-	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/testkit/fakenode"
+	"github.com/semanode/sema/internal/testkit/gate"
+	"github.com/semanode/sema/internal/testkit/memnet"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"

@@ -15,8 +15,8 @@ func TestClientDoesNotImportServer(t *testing.T) {
 	testutil.Slow(t)
 	const module = "github.com/semanode/sema"
 	server := []string{
-		"access", "cluster", "fsm", "transport", "internal/dispatch", "internal/httpapi",
-		"internal/network/clientport", "internal/network/connlimit", "internal/network/raftport",
+		"internal/server/access", "cluster", "fsm", "transport", "internal/server/dispatch", "internal/server/httpapi",
+		"internal/server/clientport", "internal/lib/network/connlimit", "internal/server/raftport",
 	}
 	for _, pkg := range []string{"client", "fence", "examples/leader", "examples/lock", "examples/tls", "examples/token"} {
 		out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", module+"/"+pkg).CombinedOutput()

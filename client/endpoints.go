@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/network/hostport"
-	"github.com/semanode/sema/internal/text/secret"
+	"github.com/semanode/sema/internal/lib/network/hostport"
+	"github.com/semanode/sema/internal/lib/text/secret"
 )
 
 // addresses returns the host:port of each endpoint. c must be valid.

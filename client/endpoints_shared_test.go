@@ -7,7 +7,7 @@ import (
 )
 
 func TestEndpointsMatchSharedCases(t *testing.T) {
-	for _, want := range endpointcases.Read(t, "../conformance/endpoints.json") {
+	for _, want := range endpointcases.Read(t, "../tests/conformance/endpoints.json") {
 		check := func(source string, cfg Config, err error) {
 			got := endpointcases.Case{Text: want.Text}
 			if err == nil {

@@ -20,12 +20,12 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/identity"
-	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/lib/network/pki"
+	"github.com/semanode/sema/internal/server/access"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
+	"github.com/semanode/sema/internal/wire/identity"
 	"github.com/semanode/sema/transport"
 )
 

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/server/access"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
 	"github.com/semanode/sema/transport"

@@ -18,11 +18,11 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/core/apierror"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // allCalls returns one function for each method of a client. Another client may hold the semaphore

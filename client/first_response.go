@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc/status"
 
-	"github.com/semanode/sema/internal/text/secret"
+	"github.com/semanode/sema/internal/lib/text/secret"
 )
 
 // noResponseAfter is the time from a client's first try to the warning that no node has responded. It leaves half a

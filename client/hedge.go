@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/retry"
-	"github.com/semanode/sema/internal/rpcclient/nodeconn"
+	"github.com/semanode/sema/internal/client/retry"
+	"github.com/semanode/sema/internal/client/rpcclient/nodeconn"
+	"github.com/semanode/sema/internal/core/apierror"
 	"github.com/semanode/sema/internal/wire"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/client/rpcclient"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // History returns one page of the past and present locks that match q, among those that the caller may read. To read

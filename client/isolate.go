@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/lease"
-	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/internal/client/session"
+	"github.com/semanode/sema/internal/core/lease"
 )
 
 // newLocker lets [sema.Isolate] use [Client.Lock].

@@ -8,10 +8,10 @@ import (
 
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/semanode/sema/internal/retry"
-	"github.com/semanode/sema/internal/rpcclient/nodeconn"
-	"github.com/semanode/sema/internal/wakeup"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/client/retry"
+	"github.com/semanode/sema/internal/client/rpcclient/nodeconn"
+	"github.com/semanode/sema/internal/lib/wakeup"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // A node that is cut off from its peers still responds, so nothing closes its connections. If the client's only endpoint

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/semanode/sema/internal/nesting"
+	"github.com/semanode/sema/internal/core/nesting"
 )
 
 // lockContext is the context of a lock's lease, as a [nesting.Scope]. Unlike [nesting.With], it does not allocate.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/host/boottime"
-	"github.com/semanode/sema/internal/lease"
-	"github.com/semanode/sema/internal/nesting"
+	"github.com/semanode/sema/internal/core/lease"
+	"github.com/semanode/sema/internal/core/nesting"
+	"github.com/semanode/sema/internal/lib/system/boottime"
 )
 
 func TestLockContextDeclaresNestingWithoutAllocating(t *testing.T) {

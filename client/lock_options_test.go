@@ -13,11 +13,11 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/internal/wire/semav1"
 	"github.com/semanode/sema/transport"
-	"github.com/semanode/sema/transport/semav1"
 )
 
 // oldNode simulates a version without lock options. It removes them from each acquire, and forwards the

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // ownMetadata adds the metadata that the client relies on. A program's interceptor or stats handler may replace the

@@ -11,7 +11,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // serveH2C serves HTTP/2 without TLS, as a proxy does, and returns the address.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 )
 
 // also returns the options for a multi-lock with further exclusive names.

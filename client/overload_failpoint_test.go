@@ -5,7 +5,7 @@ package client_test
 import (
 	"testing"
 
-	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/lib/failpoint"
 )
 
 // TestManyClientsOfASlowLeaderMakeProgress must fail if clients close the connections to a busy node.

@@ -15,9 +15,9 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/client/rpcclient"
+	"github.com/semanode/sema/internal/lib/wakeup"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )

@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
-	"github.com/semanode/sema/internal/retry"
-	"github.com/semanode/sema/internal/rpcclient/nodeconn"
+	"github.com/semanode/sema/internal/client/retry"
+	"github.com/semanode/sema/internal/client/rpcclient/nodeconn"
 )
 
 // Thousands of clients may dial a node that is down, and would swamp it with handshakes when it returns. A client

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/retry"
+	"github.com/semanode/sema/internal/client/retry"
 )
 
 // Each node has its own copy of the access file, so nodes disagree while a change is being distributed. One node's

@@ -12,7 +12,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/lease"
+	"github.com/semanode/sema/internal/core/lease"
 	"github.com/semanode/sema/internal/testutil"
 )
 

@@ -13,12 +13,12 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/internal/host/boottime"
-	"github.com/semanode/sema/internal/lease"
-	"github.com/semanode/sema/internal/retry"
+	"github.com/semanode/sema/internal/client/retry"
+	"github.com/semanode/sema/internal/core/lease"
+	"github.com/semanode/sema/internal/lib/failpoint"
+	"github.com/semanode/sema/internal/lib/system/boottime"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 const (

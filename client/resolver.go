@@ -11,8 +11,8 @@ import (
 
 	"google.golang.org/grpc/resolver"
 
-	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/internal/retry"
+	"github.com/semanode/sema/internal/client/retry"
+	"github.com/semanode/sema/internal/lib/failpoint"
 )
 
 const (

@@ -5,7 +5,7 @@ package client_test
 import (
 	"testing"
 
-	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/lib/failpoint"
 )
 
 // TestNodesBehindOneNameAreReplaced must fail if the client uses only one address of a name.

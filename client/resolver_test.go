@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/retry"
+	"github.com/semanode/sema/internal/client/retry"
 )
 
 // nameService resolves one name.

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/host/boottime"
-	"github.com/semanode/sema/internal/lease"
-	"github.com/semanode/sema/internal/lease/autorenew"
-	"github.com/semanode/sema/internal/text/secret"
+	"github.com/semanode/sema/internal/core/apierror"
+	"github.com/semanode/sema/internal/core/lease"
+	"github.com/semanode/sema/internal/core/lease/autorenew"
+	"github.com/semanode/sema/internal/lib/system/boottime"
+	"github.com/semanode/sema/internal/lib/text/secret"
 )
 
 // ResumeOptions configures [Client.Resume]. The zero value is ready to use. All other settings, such as the TTL, are

@@ -12,9 +12,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/internal/retry"
+	"github.com/semanode/sema/internal/client/retry"
+	"github.com/semanode/sema/internal/core/apierror"
+	"github.com/semanode/sema/internal/lib/failpoint"
 	"github.com/semanode/sema/internal/wire"
 )
 

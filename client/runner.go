@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/text/secret"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/text/secret"
+	"github.com/semanode/sema/internal/lib/wakeup"
 	"github.com/semanode/sema/semaslog"
 )
 

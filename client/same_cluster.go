@@ -13,10 +13,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/retry"
-	"github.com/semanode/sema/internal/rpcclient/nodeconn"
+	"github.com/semanode/sema/internal/client/retry"
+	"github.com/semanode/sema/internal/client/rpcclient/nodeconn"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // Behind a proxy or a tunnel, the address that the leader advertises can belong to another cluster in the client's own

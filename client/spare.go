@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc/connectivity"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/semanode/sema/internal/retry"
-	"github.com/semanode/sema/internal/rpcclient/nodeconn"
+	"github.com/semanode/sema/internal/client/retry"
+	"github.com/semanode/sema/internal/client/rpcclient/nodeconn"
 )
 
 // If a connection goes silent, a new one may work: the network may have lost the old one, or a load balancer may select

@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// The clients of all languages must agree on the results in this file, and conformance/spread.json has their common test
+// The clients of all languages must agree on the results in this file, and tests/conformance/spread.json has their common test
 // cases. A client with another assignment must use another group name, or some shards would have no worker.
 
 func shardName(name, shard string) string { return name + "/shards/" + shard }

@@ -27,7 +27,7 @@ func TestSpreadAgreesWithSharedCases(t *testing.T) {
 			PID                int
 		}
 	}
-	text, err := os.ReadFile("../conformance/spread.json")
+	text, err := os.ReadFile("../tests/conformance/spread.json")
 	testutil.Must(t, err)
 	testutil.Must(t, json.Unmarshal(text, &cases))
 	if min(len(cases.Assignments), len(cases.Members), len(cases.Hosts), len(cases.Processes)) == 0 {

@@ -12,12 +12,12 @@ import (
 	"sync"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/host/process"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/system/process"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 // A workerProcess identifies the process of a member. The program's owner cannot do that, because it may be any text.
-// The zero value is an unknown process. conformance/spread.json has the test cases that all clients share.
+// The zero value is an unknown process. tests/conformance/spread.json has the test cases that all clients share.
 type workerProcess struct {
 	host  string // a checksum of the host name
 	pid   int

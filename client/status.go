@@ -11,12 +11,12 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/host/errno"
-	"github.com/semanode/sema/internal/rpcclient"
-	"github.com/semanode/sema/internal/rpcclient/nodeconn"
+	"github.com/semanode/sema/internal/client/rpcclient"
+	"github.com/semanode/sema/internal/client/rpcclient/nodeconn"
+	"github.com/semanode/sema/internal/core/apierror"
+	"github.com/semanode/sema/internal/lib/system/errno"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 var (
@@ -131,7 +131,7 @@ func (c *caller) survey(ctx context.Context, views []view) []view {
 }
 
 // combine returns the best view, completed from other views of the same cluster. At least one view must be valid.
-// The Python and TypeScript clients follow the same rules, and all three are tested with conformance/status.json.
+// The Python and TypeScript clients follow the same rules, and all three are tested with tests/conformance/status.json.
 func combine(views []view) (_ sema.ClusterStatus, source *node) {
 	valid := slices.DeleteFunc(slices.Clone(views), view.failed)
 	rank := func(v view) []uint64 {

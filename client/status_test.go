@@ -17,12 +17,12 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
-// parseView reads a view in the notation of conformance/status.json.
+// parseView reads a view in the notation of tests/conformance/status.json.
 func parseView(text string) sema.ClusterStatus {
 	words := strings.Split(text, " ")
 	st := sema.ClusterStatus{ClusterID: words[0]}
@@ -73,7 +73,7 @@ func serveView(t *testing.T, addr, view string) string {
 }
 
 func TestStatusCombinesViews(t *testing.T) {
-	text, err := os.ReadFile("../conformance/status.json")
+	text, err := os.ReadFile("../tests/conformance/status.json")
 	if err != nil {
 		t.Fatal(err)
 	}

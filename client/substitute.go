@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/retry"
+	"github.com/semanode/sema/internal/client/retry"
 )
 
 // Any endpoint may be a load balancer, which forwards a new connection to another node. After a rejection, background

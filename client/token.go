@@ -10,10 +10,10 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/identity"
-	"github.com/semanode/sema/internal/network/hostport"
+	"github.com/semanode/sema/internal/core/apierror"
+	"github.com/semanode/sema/internal/lib/network/hostport"
 	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/internal/wire/identity"
 )
 
 // TokenFile returns a [Config.TokenSource] that reads the access token from a file, ignoring

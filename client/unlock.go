@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/retry"
+	"github.com/semanode/sema/internal/client/retry"
+	"github.com/semanode/sema/internal/core/apierror"
 	"github.com/semanode/sema/internal/wire"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/retry"
+	"github.com/semanode/sema/internal/client/retry"
+	"github.com/semanode/sema/internal/core/apierror"
 )
 
 // withWaitLimit returns the context that limits an acquire. wait is false for a call that does not queue.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/internal/retry"
+	"github.com/semanode/sema/internal/client/retry"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/testutil"
 )
 

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testkit/fakenode"
+	"github.com/semanode/sema/internal/wire/semav1"
 	"github.com/semanode/sema/transport"
-	"github.com/semanode/sema/transport/semav1"
 )
 
 // openWatchFunc opens a watch stream.

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/cluster/internal/capacity"
-	"github.com/semanode/sema/internal/accessmode"
+	"github.com/semanode/sema/internal/core/accessmode"
 )
 
 // A difference in access modes is logged when it changes, and then once a day while it lasts.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/member"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 // A node that restarts without its access file would give every client full access, for example after its config

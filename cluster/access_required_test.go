@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/server/access"
 	"github.com/semanode/sema/internal/testutil"
 )
 

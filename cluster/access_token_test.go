@@ -13,15 +13,15 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/internal/client/session"
+	"github.com/semanode/sema/internal/server/access"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/adaptertest"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // misplaced is an access token that a program passes as a name or an owner.

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/backup"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/server/backup"
 	"github.com/semanode/sema/internal/testutil"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/cluster/internal/member"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 // busyTransfers is a node's record of the transfers that it has attempted because its application was busy. Only

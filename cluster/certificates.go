@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/lib/network/pki"
 	"github.com/semanode/sema/internal/wire"
 )
 

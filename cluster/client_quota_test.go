@@ -13,10 +13,10 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/client/rpcclient"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // startWithClientLimit starts a cluster that limits the identity worker to two clients.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/host"
-	"github.com/semanode/sema/internal/host/gate"
-	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/server/host"
+	"github.com/semanode/sema/internal/testkit/gate"
+	"github.com/semanode/sema/internal/testkit/memnet"
 	"github.com/semanode/sema/internal/testutil"
 )
 

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/discovery"
-	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/server/discovery"
+	"github.com/semanode/sema/internal/server/host"
 	"github.com/semanode/sema/internal/testutil"
 )
 

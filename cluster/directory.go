@@ -4,10 +4,10 @@ import (
 	"context"
 	"io"
 
-	"github.com/semanode/sema/backup"
 	"github.com/semanode/sema/cluster/internal/datadir"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/server/backup"
 )
 
 // This file has the operations on the data directory of a stopped node. Package datadir implements
@@ -71,7 +71,7 @@ func ConvertLog(ctx context.Context, dir string, to LogStore, progress func(done
 }
 
 // SaveDirectory writes a backup of a stopped node's data directory, in the format that
-// [backup.Read] reads. Use it to recover when a majority of the nodes is permanently lost. It does
+// [ReadBackup] reads. Use it to recover when a majority of the nodes is permanently lost. It does
 // not modify the directory.
 //
 // The backup contains everything in this node's log, including unacknowledged entries, but no
@@ -84,8 +84,11 @@ func SaveDirectory(ctx context.Context, dir string, to io.Writer, progress func(
 	return datadir.Backup(ctx, dir, to, progress)
 }
 
+// BackupSummary describes a backup file.
+type BackupSummary = backup.Summary
+
 // ReadBackup reads a whole backup into a new machine, verifies all checksums, and checks that the
 // header matches the state. The machine must not be used after an error.
-func ReadBackup(from io.Reader, machine *fsm.Machine) (backup.Summary, error) {
+func ReadBackup(from io.Reader, machine *fsm.Machine) (BackupSummary, error) {
 	return datadir.ReadBackup(from, machine)
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/datadir"
-	"github.com/semanode/sema/internal/host/workdir"
+	"github.com/semanode/sema/internal/lib/system/workdir"
 )
 
 // bootstrapRecord holds the bootstrap record of a running node.

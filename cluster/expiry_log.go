@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/telemetry/ratelimit"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/telemetry/ratelimit"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 // expiryScanPeriod is the shortest interval at which the leader looks for expired locks. A lock without waiters

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/lib/failpoint"
 )
 
 // If unsyncedEnv is set, a node in a child process acknowledges writes without syncing its log.

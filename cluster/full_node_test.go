@@ -12,14 +12,14 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/dispatch"
-	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/internal/client/session"
+	"github.com/semanode/sema/internal/server/access"
+	"github.com/semanode/sema/internal/server/dispatch"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 const (

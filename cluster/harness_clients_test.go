@@ -12,9 +12,9 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/server/access"
 	"github.com/semanode/sema/internal/testutil"
 )
 

@@ -9,10 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/semanode/sema/internal/host"
-	"github.com/semanode/sema/internal/host/gate"
-	"github.com/semanode/sema/internal/host/memdisk"
-	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/server/host"
+	"github.com/semanode/sema/internal/testkit/gate"
+	"github.com/semanode/sema/internal/testkit/memdisk"
+	"github.com/semanode/sema/internal/testkit/memnet"
 )
 
 // simulate runs test in virtual time, in parallel with other tests. The test cannot have subtests;

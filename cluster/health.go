@@ -15,8 +15,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/semanode/sema/cluster/internal/capacity"
-	"github.com/semanode/sema/internal/telemetry/asynclog"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/telemetry/asynclog"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 // maxSilentTimeouts is the number of election timeouts without contact from the leader after which a

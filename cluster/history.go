@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/datadir"
 	"github.com/semanode/sema/cluster/internal/history"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/host/files"
+	"github.com/semanode/sema/internal/server/host/files"
 )
 
 // historyFlushTimeout is how long a snapshot waits for the history to be written.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/member"
-	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/core/apierror"
+	"github.com/semanode/sema/internal/lib/wakeup"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/server/access"
 )
 
 // httpStatuses returns the status of a response followed by those of its batched calls, and its Sema-Leader header.

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/server/access"
 	"github.com/semanode/sema/internal/testutil"
 )
 

@@ -16,9 +16,9 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/server/access"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/adaptertest"
 	"github.com/semanode/sema/internal/testutil/jwttest"

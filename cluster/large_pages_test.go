@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // Holders with long names, owners and fences are large even without slots.

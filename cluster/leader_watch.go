@@ -8,9 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/rpcclient"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/client/rpcclient"
+	"github.com/semanode/sema/internal/core/apierror"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 // leaderWatcher tracks the current leader, and notifies goroutines that wait for a change.

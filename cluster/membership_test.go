@@ -23,7 +23,7 @@ import (
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // prepareJoin configures a node with an empty disk to join the running nodes.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/consensus"
-	"github.com/semanode/sema/internal/telemetry/ratelimit"
+	"github.com/semanode/sema/internal/lib/telemetry/ratelimit"
 )
 
 // watchMembership announces this node's address if it has changed, and shuts the node down if it was

@@ -19,7 +19,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/server/host"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
 )

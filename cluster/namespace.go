@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/semanode/sema/cluster/internal/datadir"
-	"github.com/semanode/sema/internal/discovery"
+	"github.com/semanode/sema/internal/server/discovery"
 )
 
 // A Kubernetes namespace that is cloned with its volumes and secrets has the original's cluster ID, certificates and

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/backup"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/server/backup"
 	"github.com/semanode/sema/internal/testutil"
 )
 

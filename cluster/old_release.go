@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semanode/sema/internal/discovery"
+	"github.com/semanode/sema/internal/server/discovery"
 	"github.com/semanode/sema/internal/wire"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/discovery"
-	"github.com/semanode/sema/internal/network/raftport"
+	"github.com/semanode/sema/internal/server/discovery"
+	"github.com/semanode/sema/internal/server/raftport"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 // outdatedChecks is the number of consecutive checks, spread over [Node.absentLeaderTimeout], that must fail before a node

@@ -13,10 +13,10 @@ import (
 
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/host"
-	"github.com/semanode/sema/internal/host/gate"
+	"github.com/semanode/sema/internal/server/host"
+	"github.com/semanode/sema/internal/testkit/gate"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // pausableNetwork is a node's network that can hold back all traffic with other nodes. To them, the node appears paused.

@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/cluster/internal/member"
-	"github.com/semanode/sema/internal/discovery"
-	"github.com/semanode/sema/internal/network/raftport"
-	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/client/rpcclient"
+	"github.com/semanode/sema/internal/server/discovery"
+	"github.com/semanode/sema/internal/server/raftport"
 )
 
 // An address can lead to the wrong process: containers swap IP addresses, DNS lags behind, and a node restarts with an

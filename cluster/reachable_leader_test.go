@@ -17,10 +17,10 @@ import (
 
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/host"
-	"github.com/semanode/sema/internal/network/raftport"
+	"github.com/semanode/sema/internal/server/host"
+	"github.com/semanode/sema/internal/server/raftport"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // forwardingFault is a node's network that can break the connections on which that node forwards calls. Raft's

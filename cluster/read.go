@@ -9,8 +9,8 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/leader"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/core/apierror"
+	"github.com/semanode/sema/internal/lib/failpoint"
 )
 
 // Get implements [wire.Backend].

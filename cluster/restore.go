@@ -9,7 +9,6 @@ import (
 	"strconv"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/backup"
 	"github.com/semanode/sema/cluster/internal/datadir"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/fsm"
@@ -78,7 +77,7 @@ func (c RestoreConfig) Validate() error {
 
 // Restored is the result of [Restore].
 type Restored struct {
-	Backup     backup.Summary
+	Backup     BackupSummary
 	Founding   Founding
 	Generation uint64       // the tokens start here or at the clock, whichever is higher; can be 0
 	LastToken  uint64       // all tokens of the new cluster are higher

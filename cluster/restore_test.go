@@ -15,9 +15,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/backup"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/server/backup"
 	"github.com/semanode/sema/internal/testutil"
 )
 

@@ -10,11 +10,11 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/server/access"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // revoke revokes a lock through a node's client port, without retries.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/member"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 // The first node of a cluster that grew from one node may have no other address in its configuration. If it loses its

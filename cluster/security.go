@@ -9,9 +9,9 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/member"
-	"github.com/semanode/sema/internal/accessmode"
-	"github.com/semanode/sema/internal/network/hostport"
-	"github.com/semanode/sema/internal/network/raftport"
+	"github.com/semanode/sema/internal/core/accessmode"
+	"github.com/semanode/sema/internal/lib/network/hostport"
+	"github.com/semanode/sema/internal/server/raftport"
 )
 
 // The flags and fields that protect the ports, for use in error messages.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/telemetry/asynclog"
+	"github.com/semanode/sema/internal/lib/telemetry/asynclog"
 )
 
 // lifecycle is the state of a node's goroutines and of its shutdown.

@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/lib/network/pki"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
 )

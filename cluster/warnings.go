@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/cluster/internal/member"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 // warningPeriod is the interval at which a node looks for new warnings to log.

@@ -22,7 +22,7 @@ import (
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // A watchedMachine is a state machine with watchers but without a node. Use it in a synctest bubble.

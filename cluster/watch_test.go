@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/server/access"
 	"github.com/semanode/sema/internal/wire"
 )
 

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
+	"github.com/semanode/sema/internal/server/access"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
 	"github.com/semanode/sema/transport"

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/lib/failpoint"
 )
 
 // A hold's cutoff is the time from which its renewals are rejected. A maximum hold time sets it at the

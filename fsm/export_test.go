@@ -7,8 +7,8 @@ import (
 	"math"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/core/nesting"
 	"github.com/semanode/sema/internal/deadlock"
-	"github.com/semanode/sema/internal/nesting"
 )
 
 const MaxBatchBytes = maxBatchBytes

@@ -7,7 +7,7 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/lib/failpoint"
 )
 
 // The comparison with the model detects each deliberate bug in cutoffs and multi-locks.

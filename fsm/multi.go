@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/lib/failpoint"
 )
 
 // A multiLock is a request for several names. It is immutable, so snapshots share it.

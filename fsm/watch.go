@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 const (

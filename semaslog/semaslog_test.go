@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/semanode/sema/internal/telemetry/asynclog"
+	"github.com/semanode/sema/internal/lib/telemetry/asynclog"
 	"github.com/semanode/sema/semaslog"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/lib/wakeup"
+	"github.com/semanode/sema/internal/testkit/memnet"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/internal/wakeup"
 )
 
 // normalRequest is the number of entries that raft itself puts in a full request.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/host/memnet"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
+	"github.com/semanode/sema/internal/testkit/memnet"
 )
 
 // UnevenLogs is an [Options.Tune] that makes n3 compact its log as soon as it can. The other nodes keep enough entries

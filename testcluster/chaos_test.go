@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/testkit/oracle"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 	"github.com/semanode/sema/testcluster/internal/feature"
@@ -428,7 +428,7 @@ type chaosTotal struct {
 	ops, answered  int
 	holds          int
 	violations     int
-	coverage       history.Coverage
+	coverage       oracle.Coverage
 	lockHistory    lockhistory.Counts
 	features       feature.Coverage // of the mixed runs
 	faults         map[string]testcluster.Tally

@@ -11,8 +11,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/host/gate"
-	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/testkit/gate"
+	"github.com/semanode/sema/internal/testkit/memnet"
 	"github.com/semanode/sema/testcluster/internal/callfault"
 	"github.com/semanode/sema/testcluster/internal/simlog"
 )

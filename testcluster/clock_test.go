@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/semanode/sema/internal/host/gate"
+	"github.com/semanode/sema/internal/testkit/gate"
 	"github.com/semanode/sema/testcluster/internal/simclock"
 )
 

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/internal/client/session"
+	"github.com/semanode/sema/internal/lib/wakeup"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/testcluster"
 )

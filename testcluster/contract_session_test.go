@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/internal/client/session"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/wire"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/internal/client/session"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/adaptertest"
 	"github.com/semanode/sema/testcluster/internal/contract"

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/testkit/memnet"
 )
 
 // Partition splits the network into groups of node or client machines. Machines in different groups

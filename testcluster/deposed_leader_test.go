@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/testkit/memnet"
 )
 
 // A leader with a stalled disk learns of a new term from one follower, while the other follower is

@@ -15,7 +15,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
 	"github.com/semanode/sema/testcluster/internal/bubble"
 )
 

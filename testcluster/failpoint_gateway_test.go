@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/lib/failpoint"
 	"github.com/semanode/sema/internal/redis"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/testcluster/internal/redisload"

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/lib/failpoint"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // TestFailpointsOfLockHistory passes if a run detects each way of recording the history incorrectly.
@@ -32,7 +32,7 @@ func TestFailpointsOfLockHistory(t *testing.T) {
 			for run := range 10 {
 				report := chaos(t, ChaosOptions{Duration: 80 * time.Second, Schedule: schedule, Artifacts: t.TempDir(),
 					Options: Options{ElectionTimeout: 2 * time.Second}})
-				if slices.ContainsFunc(report.Violations, func(v history.Violation) bool {
+				if slices.ContainsFunc(report.Violations, func(v oracle.Violation) bool {
 					return v.Verdict == "lock history" && strings.Contains(v.Text, c.want)
 				}) {
 					return

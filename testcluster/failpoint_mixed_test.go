@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/lib/failpoint"
+	"github.com/semanode/sema/internal/testkit/oracle"
 	"github.com/semanode/sema/testcluster/internal/feature"
 )
 
@@ -36,7 +36,7 @@ func TestFailpointsOfCombinedFeatures(t *testing.T) {
 				report := chaos(t, Mixed(ChaosOptions{Duration: 3 * time.Minute, Gap: time.Minute, MinOps: 1, Artifacts: t.TempDir(),
 					Options:  Options{ElectionTimeout: 5 * time.Second},
 					Workload: Workload{Clients: 2, HTTPWorkers: 2, Semaphores: 6, Think: time.Second, Timeout: time.Second}}, c.features))
-				if slices.ContainsFunc(report.Violations, func(v history.Violation) bool {
+				if slices.ContainsFunc(report.Violations, func(v oracle.Violation) bool {
 					return v.Verdict == c.verdict && strings.Contains(v.Text, c.text)
 				}) {
 					t.Logf("detected in run %d", run+1)

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/lib/failpoint"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // TestFailpointsOfMultiLocksAndCutoffs breaks one rule at a time, and passes if a run reports a violation
@@ -42,7 +42,7 @@ func TestFailpointsOfMultiLocksAndCutoffs(t *testing.T) {
 				report := chaos(t, ChaosOptions{Duration: min(time.Minute<<run, 4*time.Minute), Gap: 20 * time.Second,
 					Faults: []Fault{kill}, Options: Options{ElectionTimeout: 2 * time.Second}, Artifacts: t.TempDir(),
 					Workload: Workload{MultiLocks: true, Cutoffs: true, Think: time.Second}})
-				if slices.ContainsFunc(report.Violations, func(v history.Violation) bool {
+				if slices.ContainsFunc(report.Violations, func(v oracle.Violation) bool {
 					return slices.ContainsFunc(c.want, func(text string) bool { return strings.Contains(v.Text, text) })
 				}) {
 					return

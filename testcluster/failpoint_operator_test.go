@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/lib/failpoint"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 func TestFailpointOperatorFaults(t *testing.T) {
@@ -28,7 +28,7 @@ func TestFailpointOperatorFaults(t *testing.T) {
 				for _, v := range violations {
 					t.Logf("%s: %.200s", v.Verdict, v.Text)
 				}
-				if slices.ContainsFunc(violations, func(v history.Violation) bool { return v.Verdict == c.verdict }) {
+				if slices.ContainsFunc(violations, func(v oracle.Violation) bool { return v.Verdict == c.verdict }) {
 					return
 				}
 			}

@@ -5,7 +5,7 @@ package testcluster
 import (
 	"testing"
 
-	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/lib/failpoint"
 )
 
 func TestFailpointWholeRenewalLosesLocks(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/lib/failpoint"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // A cluster stops serving if it uses raft's unmodified leadership transfer, if raft's main loop reads a
@@ -30,7 +30,7 @@ func TestFailpointsOfAvailability(t *testing.T) {
 			}
 			opts := ChaosOptions{Duration: 90 * time.Second, Gap: 20 * time.Second, MinOps: 1, Faults: []Fault{f},
 				Options: Options{ElectionTimeout: c.timeout}, Artifacts: t.TempDir()}
-			serves := func(v history.Violation) bool { return v.Verdict == "serves" }
+			serves := func(v oracle.Violation) bool { return v.Verdict == "serves" }
 			if report := chaos(t, opts); !report.OK() {
 				t.Errorf("with the failpoint off: %s", report)
 			}

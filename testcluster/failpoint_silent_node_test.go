@@ -5,7 +5,7 @@ package testcluster
 import (
 	"testing"
 
-	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/lib/failpoint"
 )
 
 // Without health checks of silent connections, calls and waits take far longer.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/lib/failpoint"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // TestFailpointsAreCaught breaks one guarantee at a time, and passes if a check detects it. Run it with
@@ -100,7 +100,7 @@ func TestFailpointStaleSenders(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	diverged := func(v history.Violation) bool {
+	diverged := func(v oracle.Violation) bool {
 		return v.Verdict == "replicas equal" || strings.Contains(v.Text, "the node's log has diverged")
 	}
 	for run := range 30 {
@@ -127,7 +127,7 @@ func TestFailpointSickLeader(t *testing.T) {
 	}
 	// A short election timeout puts the limit of the "serves" check well below the watchdog's timeout.
 	opts := ChaosOptions{Duration: time.Minute, Schedule: schedule, Options: Options{ElectionTimeout: 200 * time.Millisecond}, Artifacts: t.TempDir()}
-	if report := chaos(t, opts); !slices.ContainsFunc(report.Violations, func(v history.Violation) bool { return v.Verdict == "serves" }) {
+	if report := chaos(t, opts); !slices.ContainsFunc(report.Violations, func(v oracle.Violation) bool { return v.Verdict == "serves" }) {
 		t.Errorf("not detected: %s", report)
 	}
 }
@@ -182,7 +182,7 @@ func TestFailpointBlockingLog(t *testing.T) {
 	}
 	noticed := func() bool {
 		report := chaos(t, ChaosOptions{Duration: time.Minute, Schedule: schedule, Artifacts: t.TempDir()})
-		return slices.ContainsFunc(report.Violations, func(v history.Violation) bool { return v.Verdict == "serves" })
+		return slices.ContainsFunc(report.Violations, func(v oracle.Violation) bool { return v.Verdict == "serves" })
 	}
 	if noticed() {
 		t.Error(`the check "serves" failed with the failpoint off`)

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/lib/failpoint"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // Each failpoint delays something without breaking mutual exclusion, so only the timing checks can
@@ -49,7 +49,7 @@ func TestFailpointsOfTiming(t *testing.T) {
 			defer failpoint.Set(failpoint.Nothing)
 			for run := range 20 { // a run does not always hit the timing that a bug needs
 				report := chaos(t, c.opts)
-				if i := slices.IndexFunc(report.Violations, func(v history.Violation) bool { return v.Verdict == c.verdict }); i >= 0 {
+				if i := slices.IndexFunc(report.Violations, func(v oracle.Violation) bool { return v.Verdict == c.verdict }); i >= 0 {
 					t.Logf("run %d: %s", run+1, report.Violations[i].Text)
 					return
 				}

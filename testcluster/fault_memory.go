@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 // tinyMemoryLimit is a memory limit that leaves no capacity for new locks. A limit of 0 would mean

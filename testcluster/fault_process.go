@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/semanode/sema/internal/host/gate"
+	"github.com/semanode/sema/internal/testkit/gate"
 )
 
 // powerFaults returns the faults that kill nodes or cut the power of their machines.

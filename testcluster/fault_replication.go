@@ -12,7 +12,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/testkit/memnet"
 )
 
 // senderFaults returns the faults that pause a leader's replication goroutines.

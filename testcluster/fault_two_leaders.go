@@ -9,8 +9,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/host/memnet"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
+	"github.com/semanode/sema/internal/testkit/memnet"
 	"github.com/semanode/sema/internal/wire"
 )
 

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/history"
-	"github.com/semanode/sema/internal/host/gate"
 	"github.com/semanode/sema/internal/redis"
+	"github.com/semanode/sema/internal/testkit/gate"
+	"github.com/semanode/sema/internal/testkit/oracle"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/testcluster/internal/bubble"
@@ -108,7 +108,7 @@ func runGateways(t *testing.T, seed uint64, random time.Duration, wrap swapperWr
 	if t.Failed() {
 		t.FailNow()
 	}
-	byLog := history.ByTheLog(history.History{}, r.report.log, history.Limits{Overstay: 5*time.Second + 2*r.opts.ElectionTimeout})
+	byLog := oracle.ByTheLog(oracle.History{}, r.report.log, oracle.Limits{Overstay: 5*time.Second + 2*r.opts.ElectionTimeout})
 	for _, v := range slices.Concat(r.report.Violations, byLog.Violations) {
 		r.violations = errors.Join(r.violations, fmt.Errorf("%s: %s", v.Verdict, v.Text))
 	}
@@ -122,7 +122,7 @@ func runGateways(t *testing.T, seed uint64, random time.Duration, wrap swapperWr
 // run performs the part of a run that takes place in virtual time.
 func (r *gatewayRun) run(t *testing.T) {
 	r.c = New(t, r.opts.Options)
-	r.rec = history.NewRecorder()
+	r.rec = oracle.NewRecorder()
 	r.history = redisload.NewHistory(func() time.Duration { return r.rec.At(time.Now()) })
 	r.c.Leader()
 	var addrs []string

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/testkit/memnet"
 	"github.com/semanode/sema/internal/testutil"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/lib/text/shellquote"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/internal/text/shellquote"
 )
 
 // The client rejects messages above 1 MiB, as released clients do. It calls a follower, so

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/lib/wakeup"
+	"github.com/semanode/sema/internal/testkit/memnet"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/internal/wakeup"
 )
 
 // These tests measure virtual time, in milliseconds. An acquire cannot be faster than two round trips and one sync.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/testkit/memnet"
 )
 
 // A leader stops rejecting from memory once it has started a leadership transfer. The target can be

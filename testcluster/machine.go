@@ -9,10 +9,10 @@ import (
 
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/host"
-	"github.com/semanode/sema/internal/host/gate"
-	"github.com/semanode/sema/internal/host/memdisk"
-	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/server/host"
+	"github.com/semanode/sema/internal/testkit/gate"
+	"github.com/semanode/sema/internal/testkit/memdisk"
+	"github.com/semanode/sema/internal/testkit/memnet"
 	"github.com/semanode/sema/testcluster/internal/raftfault"
 	"github.com/semanode/sema/testcluster/internal/simclock"
 )

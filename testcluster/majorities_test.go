@@ -14,8 +14,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semanode/sema/internal/host"
-	"github.com/semanode/sema/internal/host/memdisk"
+	"github.com/semanode/sema/internal/server/host"
+	"github.com/semanode/sema/internal/testkit/memdisk"
 	"github.com/semanode/sema/internal/testutil"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/discovery"
+	"github.com/semanode/sema/internal/server/discovery"
 )
 
 const (

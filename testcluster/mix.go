@@ -11,10 +11,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/server/access"
+	"github.com/semanode/sema/internal/testkit/oracle"
 	"github.com/semanode/sema/testcluster/internal/feature"
 	"github.com/semanode/sema/testcluster/internal/workload"
 )
@@ -60,12 +60,12 @@ func (m *mix) String() string {
 }
 
 // grpcProtocol returns the protocol of a client machine's Go client, or 0 if it has no Go workers.
-func (m *mix) grpcProtocol(machine string) history.Protocol {
+func (m *mix) grpcProtocol(machine string) oracle.Protocol {
 	switch {
 	case m.features.Has(feature.Unary) && (!m.features.Has(feature.Stream) || machine == "c2"):
-		return history.OverUnary
+		return oracle.OverUnary
 	case m.features.Has(feature.Stream):
-		return history.OverStream
+		return oracle.OverStream
 	}
 	return 0
 }
@@ -139,7 +139,7 @@ func (r *chaosRun) newMixedCluster(t *testing.T) *Cluster {
 	}
 	c := New(t, opts)
 	c.tuneClient = func(machine string, cfg *client.Config) {
-		cfg.Unary = m.grpcProtocol(machine) == history.OverUnary
+		cfg.Unary = m.grpcProtocol(machine) == oracle.OverUnary
 		cfg.Token = m.token(machine)
 		cfg.InsecureToken = accessFile != ""
 	}

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // nemesis injects the faults of a schedule.
@@ -284,11 +284,11 @@ func (n *nemesis) target(on string) (string, bool) {
 }
 
 // periods returns the period of every injected fault.
-func (n *nemesis) periods(at func(time.Time) time.Duration) (all []history.Period) {
+func (n *nemesis) periods(at func(time.Time) time.Duration) (all []oracle.Period) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, b := range n.injections {
-		p := history.Period{From: at(b.from), To: at(time.Now()), What: b.Name + " on " + b.on}
+		p := oracle.Period{From: at(b.from), To: at(time.Now()), What: b.Name + " on " + b.on}
 		if !b.to.IsZero() {
 			p.To = at(b.to)
 		}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
 	"github.com/semanode/sema/testcluster/internal/workload"
 )
 

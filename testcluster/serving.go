@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // ServesWithin returns the limit for the "serves" check: how long a cluster with a healthy majority
@@ -28,16 +28,16 @@ type servingMonitor struct {
 	nemesis      *nemesis
 	at           func(time.Time) time.Duration // converts to the history's time base
 	limit        time.Duration
-	healthySince map[uint]*history.Period // by majority, as a bit set of nodes
-	serving      history.Serving
+	healthySince map[uint]*oracle.Period // by majority, as a bit set of nodes
+	serving      oracle.Serving
 
 	mu      sync.Mutex
 	granted []time.Duration
 }
 
 // monitorServing monitors a cluster until work is done.
-func monitorServing(work context.Context, c *Cluster, n *nemesis, at func(time.Time) time.Duration) (history.Serving, error) {
-	a := &servingMonitor{c: c, nemesis: n, at: at, limit: ServesWithin(c.opts.ElectionTimeout), healthySince: map[uint]*history.Period{}}
+func monitorServing(work context.Context, c *Cluster, n *nemesis, at func(time.Time) time.Duration) (oracle.Serving, error) {
+	a := &servingMonitor{c: c, nemesis: n, at: at, limit: ServesWithin(c.opts.ElectionTimeout), healthySince: map[uint]*oracle.Period{}}
 	prober, err := c.newClient("prober", c.opts.Seed, endpoints(c.IDs()))
 	if err != nil {
 		return a.serving, err
@@ -101,7 +101,7 @@ func (a *servingMonitor) checkMajorities() {
 			p = nil
 		}
 		if healthy && p == nil {
-			p = &history.Period{From: now, What: strings.Join(a.names(set), ", ")}
+			p = &oracle.Period{From: now, What: strings.Join(a.names(set), ", ")}
 			a.healthySince[set] = p
 		}
 		if p != nil {
@@ -136,7 +136,7 @@ func (a *servingMonitor) names(set uint) (ids []string) {
 }
 
 // result returns what was recorded. Probes may still be in flight.
-func (a *servingMonitor) result() history.Serving {
+func (a *servingMonitor) result() oracle.Serving {
 	for _, p := range a.healthySince {
 		a.serving.Healthy = append(a.serving.Healthy, *p)
 	}

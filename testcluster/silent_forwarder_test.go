@@ -16,8 +16,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/server/access"
 	"github.com/semanode/sema/internal/testutil"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/lib/wakeup"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/internal/wakeup"
 )
 
 // The program holds its lock until OnLost stops it, and the context of its acquire ends at the grant.

@@ -17,8 +17,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/lib/wakeup"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/internal/wakeup"
 )
 
 type program = func(context.Context, *Replica)

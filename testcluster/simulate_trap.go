@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 // pendingEffect is an effect that has not run yet.

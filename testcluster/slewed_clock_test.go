@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/host/boottime"
+	"github.com/semanode/sema/internal/lib/system/boottime"
 	"github.com/semanode/sema/internal/testutil"
 )
 

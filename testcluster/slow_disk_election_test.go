@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/testkit/memnet"
 	"github.com/semanode/sema/internal/testutil"
 )
 

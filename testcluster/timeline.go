@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semanode/sema/internal/host/gate"
+	"github.com/semanode/sema/internal/testkit/gate"
 )
 
 // spinDelay delays a call that would otherwise return at once. A loop that ignores its context would stop virtual time

@@ -11,7 +11,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/testkit/memnet"
 )
 
 // withRefusingSuccessor runs a test in which one follower acknowledges entries on an open connection, but refuses the

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/testkit/memnet"
 	"github.com/semanode/sema/internal/testutil"
 )
 

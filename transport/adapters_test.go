@@ -14,15 +14,15 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/access"
-	"github.com/semanode/sema/internal/dispatch"
-	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/internal/httpapi"
+	"github.com/semanode/sema/internal/server/access"
+	"github.com/semanode/sema/internal/server/dispatch"
+	"github.com/semanode/sema/internal/server/httpapi"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/adaptertest"
 	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/internal/wire/semav1"
 	"github.com/semanode/sema/transport"
-	"github.com/semanode/sema/transport/semav1"
 )
 
 // adapter is a node with access control, reached over one protocol.

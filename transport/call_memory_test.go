@@ -19,13 +19,13 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/dispatch"
-	"github.com/semanode/sema/internal/httpapi"
-	"github.com/semanode/sema/internal/network/clientport"
+	"github.com/semanode/sema/internal/server/clientport"
+	"github.com/semanode/sema/internal/server/dispatch"
+	"github.com/semanode/sema/internal/server/httpapi"
 	"github.com/semanode/sema/internal/testutil/adaptertest"
 	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/internal/wire/semav1"
 	"github.com/semanode/sema/transport"
-	"github.com/semanode/sema/transport/semav1"
 )
 
 const (

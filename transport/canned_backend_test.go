@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/wire"
 )
 

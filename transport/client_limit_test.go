@@ -10,11 +10,11 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/client/rpcclient"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // twoClients is a version of the rules that limits the identities "shipping" and "limited" to two

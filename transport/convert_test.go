@@ -16,10 +16,10 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/accessmode"
+	"github.com/semanode/sema/internal/core/accessmode"
 	"github.com/semanode/sema/internal/testutil/fuzz"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 func TestInfoRoundTrips(t *testing.T) {

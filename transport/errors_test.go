@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/testutil/fuzz"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // wireErrors are the errors that are sent over the wire, with their gRPC codes. Numbers and codes

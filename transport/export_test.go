@@ -6,7 +6,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // LowerExchangeLimits lowers a multiplexed stream's limits on open and waiting calls until the test

@@ -18,15 +18,15 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/internal/network/connlimit"
-	"github.com/semanode/sema/internal/network/raftport"
-	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/client/rpcclient"
+	"github.com/semanode/sema/internal/lib/network/connlimit"
+	"github.com/semanode/sema/internal/server/raftport"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
 	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/internal/wire/semav1"
 	"github.com/semanode/sema/transport"
-	"github.com/semanode/sema/transport/semav1"
 )
 
 // port is one of a node's two ports.

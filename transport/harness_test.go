@@ -12,13 +12,13 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/dispatch"
-	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/client/rpcclient"
+	"github.com/semanode/sema/internal/server/dispatch"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/internal/wire/semav1"
 	"github.com/semanode/sema/transport"
-	"github.com/semanode/sema/transport/semav1"
 )
 
 func TestMain(m *testing.M) {

@@ -12,7 +12,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"github.com/semanode/sema/internal/network/clientport"
+	"github.com/semanode/sema/internal/server/clientport"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )

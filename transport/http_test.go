@@ -29,14 +29,14 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/access"
-	"github.com/semanode/sema/internal/dispatch"
-	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/server/access"
+	"github.com/semanode/sema/internal/server/dispatch"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
 	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/internal/wire/semav1"
 	"github.com/semanode/sema/transport"
-	"github.com/semanode/sema/transport/semav1"
 )
 
 // gatewayService serves some methods through the Gateway. The path is the full gRPC method name, the

@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/semanode/sema/internal/dispatch"
+	"github.com/semanode/sema/internal/server/dispatch"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // guard holds the interceptors for access control. They authorize streams when they open, and unary

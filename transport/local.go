@@ -11,10 +11,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/dispatch"
-	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/client/rpcclient"
+	"github.com/semanode/sema/internal/server/dispatch"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // Local serves callers in the same process. Like a [Server], it forwards calls to the leader, but

@@ -19,7 +19,7 @@ import (
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // clientLimit is the receive limit of every released client.

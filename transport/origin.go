@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
-	"github.com/semanode/sema/internal/dispatch"
-	"github.com/semanode/sema/internal/network/clientport"
+	"github.com/semanode/sema/internal/server/clientport"
+	"github.com/semanode/sema/internal/server/dispatch"
 	"github.com/semanode/sema/internal/wire"
 )
 

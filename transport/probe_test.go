@@ -3,8 +3,8 @@ package transport_test
 import (
 	"testing"
 
+	"github.com/semanode/sema/internal/wire/semav1"
 	"github.com/semanode/sema/transport"
-	"github.com/semanode/sema/transport/semav1"
 )
 
 func TestProbesDoNotCountTowardRate(t *testing.T) {

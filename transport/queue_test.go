@@ -12,10 +12,10 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/internal/wire/semav1"
 	"github.com/semanode/sema/transport"
-	"github.com/semanode/sema/transport/semav1"
 )
 
 // tickets generates queues of up to five waiters.

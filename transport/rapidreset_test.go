@@ -24,7 +24,7 @@ import (
 
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // A connection that opens and resets calls as fast as it can (CVE-2023-44487) is throttled, and other

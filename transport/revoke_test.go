@@ -11,10 +11,10 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/dispatch"
+	"github.com/semanode/sema/internal/server/dispatch"
 	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/internal/wire/semav1"
 	"github.com/semanode/sema/transport"
-	"github.com/semanode/sema/transport/semav1"
 )
 
 func TestRevokeAtOlderLeaderReturnsUpgrading(t *testing.T) {

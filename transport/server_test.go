@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 func TestOversizedMessageIsRejected(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // callToWire returns a call as a generated message.

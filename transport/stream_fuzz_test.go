@@ -17,7 +17,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/testutil/fuzz"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // callFromWire returns the expected result of decoding a generated message.

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/dispatch"
+	"github.com/semanode/sema/internal/server/dispatch"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/internal/wire/semav1"
 	"github.com/semanode/sema/transport"
-	"github.com/semanode/sema/transport/semav1"
 )
 
 // waitStartingNode is a startingNode that also starts waits. Like a real node, it completes a call in

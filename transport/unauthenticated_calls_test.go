@@ -11,11 +11,11 @@ import (
 	"google.golang.org/grpc/encoding/gzip"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/semanode/sema/access"
-	"github.com/semanode/sema/internal/network/clientport"
+	"github.com/semanode/sema/internal/server/access"
+	"github.com/semanode/sema/internal/server/clientport"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire/semav1"
 	"github.com/semanode/sema/transport"
-	"github.com/semanode/sema/transport/semav1"
 )
 
 // rawClient sends HTTP/2 frames, so that it can open calls without sending their requests.

@@ -19,8 +19,8 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire/semav1"
 	"github.com/semanode/sema/transport"
-	"github.com/semanode/sema/transport/semav1"
 )
 
 // dialUnauthenticated opens an HTTP/2 connection to the client port, without a certificate or token.

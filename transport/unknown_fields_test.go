@@ -15,7 +15,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // unknownFields holds encoded fields that Terms, ExtraTerms and Part do not have.

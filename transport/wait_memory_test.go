@@ -8,11 +8,11 @@ import (
 	"testing"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/dispatch"
-	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/server/dispatch"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire/semav1"
 	"github.com/semanode/sema/transport"
-	"github.com/semanode/sema/transport/semav1"
 )
 
 // retriedWait returns a wait that may already be queued.

@@ -56,7 +56,7 @@ jobs:
         with:
           go-version: stable
       - run: go run ./cmd/semanode demo
-      - run: go test ./internal/host/osfile ./internal/host/errno ./cluster/internal/platformtest
+      - run: go test ./internal/lib/system/osfile ./internal/lib/system/errno ./cluster/internal/platformtest
         if: runner.os == 'Windows'
       - run: go test ./...
         if: runner.os == 'macOS'

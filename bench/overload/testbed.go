@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema/bench/internal/peer"
 	"github.com/semanode/sema/bench/internal/proc"
 	"github.com/semanode/sema/bench/overload/internal/busy"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
 )
 
 // leaderTimeout limits the request for the leader of an idle cluster, or before a fault.

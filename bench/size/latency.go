@@ -10,7 +10,7 @@ import (
 
 	"github.com/semanode/sema/bench/internal/stat"
 	"github.com/semanode/sema/bench/internal/workload"
-	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/testkit/load"
 )
 
 // latency measures cycles in clusters with few and with many locks, alternating between them.

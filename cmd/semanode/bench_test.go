@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/semanode/sema/internal/load"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
+	"github.com/semanode/sema/internal/testkit/load"
 	"github.com/semanode/sema/internal/testutil"
 )
 

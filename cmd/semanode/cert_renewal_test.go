@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/identity"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire/identity"
 )
 
 // certDir is a directory with a CA.

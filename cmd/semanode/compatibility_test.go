@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// recordedAnswers lists the JSON fields and exit codes of the previous release. compat/check compares the flags, and the
+// recordedAnswers lists the JSON fields and exit codes of the previous release. tests/compat/check compares the flags, and the
 // values of the fields.
 const recordedAnswers = "testdata/24a90669/answers.txt"
 
@@ -106,7 +106,7 @@ func collectFields(fields map[string]bool, path string, value any) {
 // release's output of "config check" for it.
 func TestReleasedConfigFileStillWorks(t *testing.T) {
 	dir := t.TempDir()
-	must(t, os.CopyFS(dir, os.DirFS("../../compat/testdata")))
+	must(t, os.CopyFS(dir, os.DirFS("../../tests/compat/testdata")))
 	t.Chdir(filepath.Join(dir, "config"))
 	must(t, os.Chmod("n1-key.pem", 0o600)) // Git does not store this mode, and a key must be private
 	text, err := os.ReadFile("semanode.json")

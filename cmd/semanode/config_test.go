@@ -14,7 +14,7 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/servecmd"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
 )
 
 // config check prints the settings that serve would use and has no side effects: it opens no ports and

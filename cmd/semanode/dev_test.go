@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/cmd/semanode/internal/connect"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
 )
 
 // The commands that semanode dev suggests work as printed, and dev removes its state on exit.

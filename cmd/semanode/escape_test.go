@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/accessmode"
-	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/core/accessmode"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
 )

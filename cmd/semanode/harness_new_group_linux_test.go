@@ -5,7 +5,7 @@ import (
 	"os/exec"
 	"syscall"
 
-	"github.com/semanode/sema/internal/text/shellquote"
+	"github.com/semanode/sema/internal/lib/text/shellquote"
 )
 
 // newGroupArg makes the test binary execute its other arguments in a new process group.

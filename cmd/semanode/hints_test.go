@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
 )
 
 func TestWildcardWithoutMatchGetsHint(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/semanode/sema/internal/lib/text/shellquote"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/internal/text/shellquote"
 )
 
 // newSessionArg makes the test binary run a command in a new session and wait for it, as a program that is not a shell.

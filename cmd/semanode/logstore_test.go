@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
 )
 
 // The log of a node can be converted only while the node is stopped.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/cmd/semanode/internal/connect"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
 )
 
 // If no endpoint accepts connections, commands explain early how to start a cluster instead of staying

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
 )
 
 const noResponse = "semanode: no response from any node, still trying: "

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
-	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
 )

@@ -14,10 +14,10 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/servecmd"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
-	"github.com/semanode/sema/internal/network/loopback"
-	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/lib/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/pki"
+	"github.com/semanode/sema/internal/lib/text/secret"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/internal/text/secret"
 )
 
 // sampleSecrets returns secrets that must never be shown, by kind.

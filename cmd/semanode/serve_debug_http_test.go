@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
 )
 
 // fetch sends a GET request and returns the status and the body.

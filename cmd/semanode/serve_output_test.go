@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 

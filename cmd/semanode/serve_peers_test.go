@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
 )
 
 func TestServeReportsPeersThatDifferInCase(t *testing.T) {

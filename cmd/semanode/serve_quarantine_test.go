@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/network/loopback"
-	"github.com/semanode/sema/internal/network/nodesocket"
+	"github.com/semanode/sema/internal/lib/network/loopback"
+	"github.com/semanode/sema/internal/server/nodesocket"
 )
 
 const copyReason = "the data directory is quarantined: this node is a copy of a running member"

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/network/loopback"
-	"github.com/semanode/sema/internal/network/nodesocket"
+	"github.com/semanode/sema/internal/lib/network/loopback"
+	"github.com/semanode/sema/internal/server/nodesocket"
 	"github.com/semanode/sema/internal/testutil"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/server/access"
 )
 
 // A new token grants access once its printed hash is in the access file. Requests without it, or

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
 )

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/semanode/sema/internal/load"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/testkit/load"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // BenchmarkWatched measures acquire and release cycles at a fixed rate on three nodes, without watchers

@@ -23,7 +23,7 @@ const oldImage = "semanode:24a90669"
 func makeOldImage(t *testing.T) {
 	t.Helper()
 	run(t, `
-		../../compat/sources 24a90669 "$2"
+		../../tests/compat/sources 24a90669 "$2"
 		CGO_ENABLED=0 go build -C "$2" -trimpath -buildvcs=false -ldflags "-s -w" -o semanode ./cmd/semanode
 		go run ../image -tag "$1" -load "$2/image.tar" "$2/semanode"
 		docker load -q -i "$2/image.tar"`, oldImage, t.TempDir())

@@ -10,7 +10,7 @@ import (
 	certmanager "github.com/cert-manager/cert-manager/pkg/apis/certmanager/v1"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/server/access"
 )
 
 func parseAccessFile(t *testing.T, objects []object) *access.Policy {

@@ -109,7 +109,7 @@ const asBilling = "SEMANODE_ENDPOINTS=semanode.sema.svc:7362 SEMANODE_TLS_CA=ca.
 
 // pushPreviousRelease uses a tag of its own, because the machines may have cached the v1.0.0 of another test.
 func (h *host) pushPreviousRelease() {
-	sources, err := filepath.Abs("../../compat/sources")
+	sources, err := filepath.Abs("../../tests/compat/sources")
 	must(h.t, err)
 	h.Run(fmt.Sprintf(`'%s' %s release
 		CGO_ENABLED=0 go build -C release -trimpath -buildvcs=false -o ../release.bin ./cmd/semanode`, sources, previousRelease))

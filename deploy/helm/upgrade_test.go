@@ -12,7 +12,7 @@ import (
 func TestUpgradeFromReleasedChart(t *testing.T) {
 	h := newHost(t)
 	h.Publish("v1.0.0")
-	sources, err := filepath.Abs("../../compat/sources")
+	sources, err := filepath.Abs("../../tests/compat/sources")
 	must(t, err)
 	h.Run(fmt.Sprintf("'%s' %s release deploy/helm/semanode", sources, previousRelease))
 	h.Run(strings.ReplaceAll(h.installCommand(), "deploy/helm/", "release/deploy/helm/"))

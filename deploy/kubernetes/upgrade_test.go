@@ -85,7 +85,7 @@ patches:
 
 // checkOutRelease puts the manifests of the previous release on the host, and pushes its image with the given tag.
 func (h *host) checkOutRelease(tag string) {
-	sources, err := filepath.Abs("../../compat/sources")
+	sources, err := filepath.Abs("../../tests/compat/sources")
 	if err != nil {
 		h.t.Fatal(err)
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	pgxprogram "github.com/semanode/sema/compat/go/simulatepgx"
-	program "github.com/semanode/sema/compat/go/simulatesql"
+	pgxprogram "github.com/semanode/sema/tests/compat/go/simulatepgx"
+	program "github.com/semanode/sema/tests/compat/go/simulatesql"
 )
 
 func TestSimulatePassesReleasedProgram(t *testing.T) {

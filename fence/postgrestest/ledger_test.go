@@ -24,8 +24,8 @@ import (
 
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/fence"
+	"github.com/semanode/sema/internal/lib/wakeup"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/testcluster"
 )
 

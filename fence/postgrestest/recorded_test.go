@@ -16,14 +16,14 @@ import (
 )
 
 // TestRecordedTables loads the tables that released code has created and written, and checks that they still reject
-// stale holders. The program in compat/testdata/fence wrote the dumps, as testdata/RELEASE/SERVER.sql. The releases
+// stale holders. The program in tests/compat/testdata/fence wrote the dumps, as testdata/RELEASE/SERVER.sql. The releases
 // from aff331e to 30285387 have none, because they created the same tables as the one after them.
 func TestRecordedTables(t *testing.T) {
-	releases, err := os.ReadFile("../../compat/releases.txt")
+	releases, err := os.ReadFile("../../tests/compat/releases.txt")
 	testutil.Must(t, err)
 	commits := strings.Fields(string(releases))
 	if _, err := os.Stat(path.Join("testdata", commits[len(commits)-1])); err != nil {
-		t.Errorf(`the previous release has no dumps; run "compat/check record": %v`, err)
+		t.Errorf(`the previous release has no dumps; run "tests/compat/check record": %v`, err)
 	}
 
 	testdata := os.DirFS("testdata")

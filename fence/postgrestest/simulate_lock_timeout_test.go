@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
 	"github.com/semanode/sema/testcluster"
 )
 

@@ -8,8 +8,8 @@ import (
 	"net"
 	"testing"
 
-	"github.com/semanode/sema/internal/network/loopback"
-	"github.com/semanode/sema/internal/network/proxy"
+	"github.com/semanode/sema/internal/lib/network/loopback"
+	"github.com/semanode/sema/internal/testkit/proxy"
 	"github.com/semanode/sema/internal/testutil"
 )
 

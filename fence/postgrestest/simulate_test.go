@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/network/loopback"
-	"github.com/semanode/sema/internal/network/proxy"
+	"github.com/semanode/sema/internal/lib/network/loopback"
+	"github.com/semanode/sema/internal/testkit/proxy"
 	"github.com/semanode/sema/internal/testutil"
 )
 

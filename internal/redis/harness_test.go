@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/redis/resp"
+	"github.com/semanode/sema/internal/testkit/fakenode"
 	"github.com/semanode/sema/internal/wire"
 )
 

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/semanode/sema/internal/network/connlimit"
+	"github.com/semanode/sema/internal/lib/network/connlimit"
 	"github.com/semanode/sema/internal/redis/keyspace"
 	"github.com/semanode/sema/internal/redis/script"
 )

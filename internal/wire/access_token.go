@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/text/secret"
+	"github.com/semanode/sema/internal/lib/text/secret"
 )
 
 // CheckNoAccessToken returns an error if the call would store an access token in a new lock, where every reader could

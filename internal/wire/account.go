@@ -3,7 +3,7 @@ package wire
 import (
 	"encoding/binary"
 
-	"github.com/semanode/sema/internal/identity"
+	"github.com/semanode/sema/internal/wire/identity"
 )
 
 // Account identifies the quota that a lock or waiter counts toward, and its limits. The limits come

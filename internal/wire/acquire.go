@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/nesting"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/core/nesting"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // AcquireRequest is a request to acquire a semaphore. The same type is used from the client to the

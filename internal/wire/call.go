@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/nesting"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/core/nesting"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // Method identifies the operation of a [Call].

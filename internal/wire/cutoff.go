@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // reasonFromWire treats an unknown reason as a revocation, so that the holder stops its work.

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/protoenc"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/lib/protoenc"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // The requests and responses of the multiplexed stream use the generated code, like unary calls. This file and

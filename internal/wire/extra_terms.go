@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // A request with a maximum hold time or further names carries its TTL only inside sema.v1.ExtraTerms. A

@@ -16,7 +16,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/testutil/fuzz"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // cannedList is a client whose List receives these bytes.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // JoinRequest adds a node to the cluster, or updates a member's address.

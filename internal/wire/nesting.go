@@ -4,8 +4,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/nesting"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/core/nesting"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // fitWait drops the outermost enclosing locks until m is within the size limit of a unary Wait.

@@ -3,7 +3,7 @@ package wire
 import (
 	"testing"
 
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 func TestProtocolOfJoinRequest(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // RevokeRequest asks the holder of the lock with the given token to stop, and ends its renewals.

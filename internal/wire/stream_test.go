@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/nesting"
-	"github.com/semanode/sema/internal/protoenc"
+	"github.com/semanode/sema/internal/core/nesting"
+	"github.com/semanode/sema/internal/lib/protoenc"
 )
 
 var streamMethods = []Method{MethodAcquire, MethodWait, MethodTouch, MethodRelease, MethodGet, MethodSwap}

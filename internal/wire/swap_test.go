@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 func TestSwapValidation(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport/semav1"
+	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // checkUnknownOptions rejects a request with an unknown field in its sema.v1.Terms, ExtraTerms or Parts, because the

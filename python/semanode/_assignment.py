@@ -1,6 +1,6 @@
 """The names of a group of shard workers, and the assignment of their shards.
 
-The clients of all languages must agree on these results, and conformance/spread.json has their common test cases. A
+The clients of all languages must agree on these results, and tests/conformance/spread.json has their common test cases. A
 client with another assignment must use another group name, or some shards would have no worker.
 """
 

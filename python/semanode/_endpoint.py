@@ -1,6 +1,6 @@
 """Parses node addresses.
 
-The clients of all languages must agree on the results, and conformance/endpoints.json has their common test cases.
+The clients of all languages must agree on the results, and tests/conformance/endpoints.json has their common test cases.
 """
 
 import re

@@ -1,7 +1,7 @@
 """Identifies the process of a shard worker to the other members of its group.
 
 The tag follows the key in a member's owner. The rest of the owner identifies no process, because a program can choose
-it. The clients of all languages share the format, and conformance/spread.json has their common test cases.
+it. The clients of all languages share the format, and tests/conformance/spread.json has their common test cases.
 """
 
 import os

@@ -9,7 +9,7 @@ import pytest
 from semanode import _settings
 from semanode._errors import InvalidRequest
 
-CASES = json.loads((Path(__file__).parents[2] / "conformance" / "endpoints.json").read_text("utf-8"))
+CASES = json.loads((Path(__file__).parents[2] / "tests/conformance" / "endpoints.json").read_text("utf-8"))
 
 
 @pytest.mark.parametrize("case", CASES["valid"], ids=lambda case: case["text"])

@@ -1,6 +1,6 @@
 """Workers of different versions exchange pickles, so a pickle may name only what the released package has.
 
-compat/python/pickles.py passes real pickles between the versions, but cannot use cloudpickle.
+tests/compat/python/pickles.py passes real pickles between the versions, but cannot use cloudpickle.
 """
 
 import dis

@@ -29,7 +29,7 @@ from semanode._process_tag import ProcessTag
 from semanode._runtime import _log, _timeouts
 from semanode.testing import FakeCluster
 
-VECTOR = json.loads((Path(__file__).parents[2] / "conformance" / "spread.json").read_text("utf-8"))
+VECTOR = json.loads((Path(__file__).parents[2] / "tests/conformance" / "spread.json").read_text("utf-8"))
 SHARDS = [str(number) for number in range(12)]
 TTL = 10
 SETTLE = 5

@@ -12,7 +12,7 @@ from virtual import FakeNode, now
 import semanode
 from semanode._transport import _wire
 
-CASES = json.loads((Path(__file__).parents[2] / "conformance" / "status.json").read_text())
+CASES = json.loads((Path(__file__).parents[2] / "tests/conformance" / "status.json").read_text())
 
 
 def parse(view: str) -> dict[str, Any]:

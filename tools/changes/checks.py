@@ -11,7 +11,7 @@ from selection import TEST_FILE, git_files
 ROOT = Path()
 
 # The tests of the documentation, the layout and the mutations read files of every kind.
-REPOSITORY_TESTS = ["./internal/repotest", "./internal/mutation"]
+REPOSITORY_TESTS = ["./tests/repotest", "./tests/mutation"]
 
 # Only the slow tests of this package cover some of its recovery rules, so a change runs all of them.
 GO_CLIENT = Path("client")
@@ -22,15 +22,15 @@ JAVA_PAGES = r"docs/(clients/java|clients/java-features|guides/spring)\.md"
 # The steps that cover more of a change than a quick run does, by a pattern for its files.
 FURTHER_STEPS = {
     r"proto/|buf\.|.*go\.mod$": "lint",
-    r"python/|compat/python/|tools/changes/": "python",
+    r"python/|tests/compat/python/|tools/changes/": "python",
     r"typescript/": "typescript",
     r"java/(?!bench/)|" + JAVA_PAGES: "java",
     r"java/(pom\.xml|consumers/|src/shaded/)": "java-versions",
-    r"client/|internal/(session|retry|httpapi)/|conformance/": "conformance",
+    r"client/|internal/(client|server/httpapi)/|tests/conformance/": "conformance",
     r"cluster/internal/(datadir|disklog|consensus)/": "long",
-    r"compat/|fsm/|proto/": "compat",
+    r"tests/compat/|fsm/|proto/": "compat",
     r"internal/redis/": "redis",
-    r"internal/webui/": "webui",
+    r"internal/server/webui/": "webui",
     r"fence/|examples/simulation/": "postgres",
     r"fence/|(python/semanode|typescript/src)/fence|java/.*(Fence|Statements|Database)|.*/fencing": "fencing",
     r"typescript/(src/fence|test/layer)|docs/guides/fencing-drivers|examples/fencing|.*_django_cache": "data-layers",
@@ -120,7 +120,7 @@ def conformance(files: set[str]) -> list[Check]:
     if not drivers:
         return []
     flags = ["-skip", "TestConformance/Generated", "-drivers", ",".join(drivers), "-python", sys.executable]
-    return [Check(["go", "test", "-vet=off", "-count=1", "./conformance", *flags])]
+    return [Check(["go", "test", "-vet=off", "-count=1", "./tests/conformance", *flags])]
 
 
 def related_test_files(files: set[str]) -> list[str]:
@@ -142,7 +142,7 @@ def related_test_files(files: set[str]) -> list[str]:
 
 def is_quick(test_file: str) -> bool:
     """Report whether the tests of a file run without servers other than Sema's own, and without old releases."""
-    return module_of(Path(test_file)) == ROOT and not test_file.startswith("compat/")
+    return module_of(Path(test_file)) == ROOT and not test_file.startswith("tests/compat/")
 
 
 def further_steps(files: set[str]) -> list[str]:

@@ -8,7 +8,7 @@ The scenario Generated uses seed 1 in its first run, seed 2 in its second, and s
 
   .ci/repeat --list HEAD~3
   .ci/repeat --race --count 50 --path client
-  .ci/repeat --all --path conformance --run MultiLock --drivers go,cli
+  .ci/repeat --all --path tests/conformance --run MultiLock --drivers go,cli
 
 Ctrl-C stops the tests and the load, and prints the results so far.
 Exit codes: 0 no failures, 1 a test failed, 2 usage or build error, 130 interrupted.

@@ -8,8 +8,8 @@ from pathlib import Path
 from declarations import Declaration, parse
 
 TEST_FILE = re.compile(r".*_test\.go|python/tests/(.*/)?test_\w+\.py|typescript/test/[^/]+\.test\.[cm]?js")
-SUPPORT_FILE = re.compile(r"(python/tests|typescript/test|conformance|internal/testutil|.*/testdata)/.*")
-SCENARIO_TABLE = "conformance/scenarios_test.go"
+SUPPORT_FILE = re.compile(r"(python/tests|typescript/test|tests/conformance|internal/testutil|.*/testdata)/.*")
+SCENARIO_TABLE = "tests/conformance/scenarios_test.go"
 SCENARIO_TEST = "TestConformance"
 GENERATED_TEST = f"{SCENARIO_TEST}/Generated"  # not in the table; implemented by generated*_test.go
 WHOLE_FILE = "*"

@@ -66,7 +66,7 @@ class Plan:
         flags = ["-race"] * self._race + ["-tags=failpoint"] * failpoint
         self._build("go", "test", "-C", str(package), "-c", "-vet=off", *flags, "-o", binary)
         command = [binary, "-test.v", "-test.parallel", "8"]
-        if package == Path("conformance"):
+        if package == Path("tests/conformance"):
             self._build_semanode()
             if self._drivers == "all" or "typescript" in self._drivers:
                 self._build_typescript()

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 COMMAND = [sys.executable, str(Path(__file__).with_name("quick.py"))]
-ALWAYS = "go test -vet=off ./internal/repotest ./internal/mutation"
+ALWAYS = "go test -vet=off ./tests/repotest ./tests/mutation"
 FILES = {
     "go.mod": "module sample\n\ngo 1.25\n",
-    "internal/repotest/doc.go": "package repotest\n",
-    "internal/mutation/doc.go": "package mutation\n",
+    "tests/repotest/doc.go": "package repotest\n",
+    "tests/mutation/doc.go": "package mutation\n",
     "base/base.go": "package base\n\nconst Limit = 1\n",
     "base/base_test.go": "package base\n",
     "base/testdata/case.txt": "",
@@ -84,7 +84,7 @@ def listed_tests() -> list[str]:
         ("other/other.go", ["cd other && go vet ./..."]),
         ("user/guide.md", ["user/docs_test.go TestPage"]),
         ("user/unread.md", []),
-        ("go.mod", ["go test -short -vet=off ./base ./internal/mutation ./internal/repotest ./middle ./ui ./user"]),
+        ("go.mod", ["go test -short -vet=off ./base ./tests/mutation ./tests/repotest ./middle ./ui ./user"]),
     ],
 )
 def test_change_selects_affected_go_tests(file: str, expected: list[str]) -> None:

@@ -11,8 +11,8 @@ import pytest
 
 COMMAND = [sys.executable, str(Path(__file__).with_name("repeat.py")), "HEAD", "--load=0"]
 GO, PYTHON, NODE = "module/a_test.go", "python/tests/test_a.py", "typescript/test/a.test.mjs"
-TABLE, SCENARIO = "conformance/scenarios_test.go", "conformance/scenario_a_test.go"
-GENERATED = "conformance/generated_run_test.go"
+TABLE, SCENARIO = "tests/conformance/scenarios_test.go", "tests/conformance/scenario_a_test.go"
+GENERATED = "tests/conformance/generated_run_test.go"
 FILES = {
     "go.mod": "module sample\n",
     "cmd/semanode/main.go": "package main\nfunc main() {}\n",

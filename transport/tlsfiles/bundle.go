@@ -5,7 +5,7 @@ import (
 	"crypto/x509"
 	"time"
 
-	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/lib/network/pki"
 )
 
 const skippedCAsWarning = "some CA certificates are not trusted, because they are indented or damaged: " +

@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
-	"github.com/semanode/sema/internal/host/errno"
+	"github.com/semanode/sema/internal/lib/system/errno"
 )
 
 // fileCredentials wraps gRPC's TLS credentials, and uses the current files for every handshake.

@@ -1,4 +1,4 @@
-// Parses node addresses. The clients of all languages must agree on the results, and conformance/endpoints.json has their
+// Parses node addresses. The clients of all languages must agree on the results, and tests/conformance/endpoints.json has their
 // common test cases.
 
 import { isIP } from "node:net";

@@ -12,7 +12,7 @@ import { mockNode } from "./mock.js";
 const token = (letter) => `sema_${letter.repeat(48)}`;
 
 test("endpoints are read as in the other clients", () => {
-  const cases = JSON.parse(readFileSync(new URL("../../conformance/endpoints.json", import.meta.url), "utf8"));
+  const cases = JSON.parse(readFileSync(new URL("../../tests/conformance/endpoints.json", import.meta.url), "utf8"));
   for (const { text, ...expected } of cases.valid) {
     assert.deepEqual(readSettings({ endpoints: [text] }).endpoints, [expected], text);
   }

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { assign, memberOwner } from "../dist/esm/spread/assignment.js";
 import { newPlan } from "../dist/esm/spread/plan.js";
 
-const cases = JSON.parse(readFileSync(new URL("../../conformance/spread.json", import.meta.url), "utf8"));
+const cases = JSON.parse(readFileSync(new URL("../../tests/conformance/spread.json", import.meta.url), "utf8"));
 const numbers = (length) => Array.from({ length }, (_, i) => String(i));
 const noPause = async () => {};
 

@@ -11,7 +11,7 @@ import { formatTag, hasEnded, hostChecksum, parseTag, thisProcess } from "../dis
 import { startProgram } from "./fixtures.js";
 
 const require = createRequire(import.meta.url);
-const cases = JSON.parse(readFileSync(new URL("../../conformance/spread.json", import.meta.url), "utf8"));
+const cases = JSON.parse(readFileSync(new URL("../../tests/conformance/spread.json", import.meta.url), "utf8"));
 const self = thisProcess();
 const NO_PID = 999_999_999;
 const missing = { ...self, pid: NO_PID };

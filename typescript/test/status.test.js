@@ -7,7 +7,7 @@ import { fakeNode, NEVER } from "./virtual.js";
 // This module must load after the clock has been replaced.
 const { queryStatus } = await import("../dist/esm/worker/survey.js");
 
-const cases = JSON.parse(readFileSync(new URL("../../conformance/status.json", import.meta.url), "utf8"));
+const cases = JSON.parse(readFileSync(new URL("../../tests/conformance/status.json", import.meta.url), "utf8"));
 const faults = { down: disconnect, hangs: () => [NEVER], denies: () => rejection(403, "DENIED") };
 
 function parse(view) {

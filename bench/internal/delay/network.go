@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
 )
 
 // Network is a set of TCP proxies on loopback that delay each direction by half a round trip.

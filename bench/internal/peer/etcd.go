@@ -17,7 +17,7 @@ import (
 
 	"github.com/semanode/sema/bench/internal/proc"
 	"github.com/semanode/sema/bench/internal/workload"
-	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/testkit/load"
 )
 
 // etcd is a cluster of three etcd servers.

@@ -9,7 +9,7 @@ import (
 	"net/http"
 
 	"github.com/semanode/sema/bench/internal/workload"
-	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/testkit/load"
 )
 
 // httpLockerFunc returns a worker's Locker, which uses c.

@@ -12,7 +12,7 @@ import (
 	"syscall"
 
 	"github.com/semanode/sema/bench/internal/proc"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
 )
 
 // nodeIDs returns the IDs of the nodes of a replicated peer.

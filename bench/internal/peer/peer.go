@@ -17,7 +17,7 @@ import (
 
 	"github.com/semanode/sema/bench/internal/proc"
 	"github.com/semanode/sema/bench/internal/workload"
-	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/testkit/load"
 )
 
 // ErrAbsent means that the peer is not installed. The benchmark skips it.

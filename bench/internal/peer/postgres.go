@@ -19,8 +19,8 @@ import (
 
 	"github.com/semanode/sema/bench/internal/proc"
 	"github.com/semanode/sema/bench/internal/workload"
-	"github.com/semanode/sema/internal/load"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
+	"github.com/semanode/sema/internal/testkit/load"
 )
 
 // postgres is one PostgreSQL server.

@@ -12,8 +12,8 @@ import (
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 
 	"github.com/semanode/sema/bench/internal/proc"
-	"github.com/semanode/sema/internal/load"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
+	"github.com/semanode/sema/internal/testkit/load"
 )
 
 // StartGateway implements [GatewayStarter].

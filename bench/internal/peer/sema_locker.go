@@ -9,7 +9,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/bench/internal/workload"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/testkit/load"
 )
 
 func newSemaLocker(c *client.Client, worker int, terms sema.Terms) *load.ClientLocker {

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/lib/network/pki"
 )
 
 // certificates holds what a system needs for mutual TLS. All systems use the same kind of

@@ -18,7 +18,7 @@ import (
 	"github.com/semanode/sema/bench/internal/proc"
 	"github.com/semanode/sema/bench/internal/stat"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/testkit/load"
 )
 
 // workerReady is the line that a worker process prints once its client is connected.

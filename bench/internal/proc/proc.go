@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/semanode/sema/internal/host/tuning"
+	"github.com/semanode/sema/internal/lib/system/tuning"
 )
 
 // outputDelay is how long to wait for output after the process has exited. Its surviving children may

@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema/bench/internal/host"
 	"github.com/semanode/sema/bench/internal/stat"
 	"github.com/semanode/sema/bench/internal/workload"
-	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/testkit/load"
 )
 
 // Columns that the tables refer to.

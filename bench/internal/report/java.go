@@ -6,7 +6,7 @@ import (
 
 	"github.com/semanode/sema/bench/internal/stat"
 	"github.com/semanode/sema/bench/internal/workload"
-	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/testkit/load"
 )
 
 // javaLibraries names the library that each column's Java client uses.

@@ -9,7 +9,7 @@ import (
 	"github.com/semanode/sema/bench/internal/host"
 	"github.com/semanode/sema/bench/internal/report"
 	"github.com/semanode/sema/bench/internal/workload"
-	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/testkit/load"
 )
 
 func run(text, column, setup string, round int, rate float64) report.Run {

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/semanode/sema/bench/internal/workload"
-	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/testkit/load"
 )
 
 // workers is the number of workers in the document's cases, unless a table names another.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/bench/internal/workload"
-	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/testkit/load"
 )
 
 func TestParseCase(t *testing.T) {

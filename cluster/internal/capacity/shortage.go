@@ -3,7 +3,7 @@ package capacity
 import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/text/shellquote"
+	"github.com/semanode/sema/internal/lib/text/shellquote"
 )
 
 // The kinds of [Shortage].

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/cluster/internal/member"
-	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/server/host"
 )
 
 // contacts records the members' responses to heartbeats and entries. The leader derives its lease from them, and

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/semanode/sema/internal/telemetry/histogram"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/telemetry/histogram"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 // quickProbes is the number of consecutive fast probe writes after which a slow disk is fit for a

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/internal/core/apierror"
 )
 
 // Await waits until a raft future completes or ctx is canceled. A stopped raft leaves some futures

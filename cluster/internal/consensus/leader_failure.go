@@ -9,8 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semanode/sema/internal/host/errno"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/system/errno"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 // Raft checks for a silent leader at random intervals of one to two election timeouts, and grants no

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/semanode/sema/internal/host/errno"
+	"github.com/semanode/sema/internal/lib/system/errno"
 )
 
 // repeatAfter is how long a repeated message is suppressed.

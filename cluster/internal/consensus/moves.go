@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/lib/failpoint"
 )
 
 var errMoved = errors.New("the member has moved to another address")

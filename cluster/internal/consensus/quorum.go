@@ -3,7 +3,7 @@ package consensus
 import (
 	"github.com/hashicorp/raft"
 
-	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/lib/failpoint"
 )
 
 // followerAcks records the entries that each follower has written in the leader's term. Enough

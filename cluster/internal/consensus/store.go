@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/semanode/sema/internal/host"
-	"github.com/semanode/sema/internal/telemetry/histogram"
+	"github.com/semanode/sema/internal/lib/telemetry/histogram"
+	"github.com/semanode/sema/internal/server/host"
 )
 
 // CurrentTermKey is where raft keeps the current term. KeyNotFound is the text of the error for a missing key: raft

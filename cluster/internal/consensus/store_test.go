@@ -9,9 +9,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semanode/sema/internal/host"
-	"github.com/semanode/sema/internal/host/gate"
-	"github.com/semanode/sema/internal/telemetry/histogram"
+	"github.com/semanode/sema/internal/lib/telemetry/histogram"
+	"github.com/semanode/sema/internal/server/host"
+	"github.com/semanode/sema/internal/testkit/gate"
 	"github.com/semanode/sema/internal/testutil"
 )
 

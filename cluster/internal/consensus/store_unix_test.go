@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/server/host"
 	"github.com/semanode/sema/internal/testutil"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/core/apierror"
+	"github.com/semanode/sema/internal/lib/failpoint"
 )
 
 // transferPollPeriod is how often a transfer of leadership checks its progress.

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/semanode/sema/cluster/internal/member"
-	"github.com/semanode/sema/internal/host/osfile"
-	"github.com/semanode/sema/internal/network/nodesocket"
+	"github.com/semanode/sema/internal/lib/system/osfile"
+	"github.com/semanode/sema/internal/server/nodesocket"
 )
 
 // Owner is the node that a directory is claimed for.

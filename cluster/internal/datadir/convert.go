@@ -12,7 +12,7 @@ import (
 
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/disklog"
-	"github.com/semanode/sema/internal/host/osfile"
+	"github.com/semanode/sema/internal/lib/system/osfile"
 )
 
 // convertBatch is how many entries are copied at a time.

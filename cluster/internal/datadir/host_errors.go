@@ -8,7 +8,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/semanode/sema/internal/host/errno"
+	"github.com/semanode/sema/internal/lib/system/errno"
 )
 
 // resourceErrors report that the host lacks a writable file system, descriptors, memory, locks or space.

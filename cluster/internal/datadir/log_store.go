@@ -15,8 +15,8 @@ import (
 
 	"github.com/semanode/sema/cluster/internal/boltfile"
 	"github.com/semanode/sema/cluster/internal/disklog"
-	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/lib/failpoint"
+	"github.com/semanode/sema/internal/server/host"
 )
 
 // LogStore selects how the log is stored. The term and vote are always in BoltDB.

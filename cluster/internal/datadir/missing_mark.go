@@ -7,9 +7,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/semanode/sema/internal/host/osfile"
-	"github.com/semanode/sema/internal/host/workdir"
-	"github.com/semanode/sema/internal/text/shellquote"
+	"github.com/semanode/sema/internal/lib/system/osfile"
+	"github.com/semanode/sema/internal/lib/system/workdir"
+	"github.com/semanode/sema/internal/lib/text/shellquote"
 )
 
 // MissingMark is the empty marker file that a node leaves at the path of its data directory if the data disappears

@@ -9,9 +9,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semanode/sema/backup"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/server/backup"
 )
 
 // ReadBackup reads a whole backup into a new machine, and verifies all checksums. It also compares the backup's

@@ -12,7 +12,7 @@ import (
 
 	"github.com/semanode/sema/cluster/internal/disklog"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/server/host"
 )
 
 // Options configures [Open].

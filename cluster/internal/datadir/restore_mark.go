@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/semanode/sema/cluster/internal/member"
-	"github.com/semanode/sema/internal/host/osfile"
-	"github.com/semanode/sema/internal/network/nodesocket"
+	"github.com/semanode/sema/internal/lib/system/osfile"
+	"github.com/semanode/sema/internal/server/nodesocket"
 )
 
 // restoreMark is the marker file of a restore in progress, which keeps it locked. A restore creates the

@@ -10,11 +10,11 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/semanode/sema/backup"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/host/osfile"
-	"github.com/semanode/sema/internal/network/nodesocket"
+	"github.com/semanode/sema/internal/lib/system/osfile"
+	"github.com/semanode/sema/internal/server/backup"
+	"github.com/semanode/sema/internal/server/nodesocket"
 )
 
 // tempDir is like [testing.T.TempDir], whose cleanup fails under Wine 8.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semanode/sema/internal/host/osfile"
+	"github.com/semanode/sema/internal/lib/system/osfile"
 )
 
 // Where raft keeps snapshots, each in a directory of its own.

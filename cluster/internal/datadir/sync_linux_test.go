@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
-	"github.com/semanode/sema/internal/host/osfile"
+	"github.com/semanode/sema/internal/lib/system/osfile"
 	"github.com/semanode/sema/internal/testutil"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/hashicorp/raft-wal/types"
 
-	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/internal/host/osfile"
+	"github.com/semanode/sema/internal/lib/failpoint"
+	"github.com/semanode/sema/internal/lib/system/osfile"
 )
 
 // slack is the maximum by which a file is longer than its segment's size limit. The extra space holds

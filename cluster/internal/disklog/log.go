@@ -15,7 +15,7 @@ import (
 
 	_ "github.com/semanode/sema/cluster/internal/disklog/stdlog" // restores the standard logger
 
-	"github.com/semanode/sema/internal/host/osfile"
+	"github.com/semanode/sema/internal/lib/system/osfile"
 )
 
 // DefaultSegmentSize is the default size limit of a segment, in bytes. A new node uses one segment of

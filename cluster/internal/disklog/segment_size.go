@@ -9,8 +9,8 @@ import (
 
 	"github.com/hashicorp/raft-wal/types"
 
-	"github.com/semanode/sema/internal/host/errno"
-	"github.com/semanode/sema/internal/host/osfile"
+	"github.com/semanode/sema/internal/lib/system/errno"
+	"github.com/semanode/sema/internal/lib/system/osfile"
 )
 
 // Segments are smaller on a small or nearly full disk. That lets the log keep growing and leaves space

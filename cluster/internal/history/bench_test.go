@@ -10,7 +10,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/host/files"
+	"github.com/semanode/sema/internal/server/host/files"
 )
 
 func (n *node) benchmarkQueries(b *testing.B, name string, token uint64) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/host/files"
+	"github.com/semanode/sema/internal/server/host/files"
 	"github.com/semanode/sema/internal/testutil"
 )
 

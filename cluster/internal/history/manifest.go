@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/host/files"
+	"github.com/semanode/sema/internal/server/host/files"
 )
 
 // The manifest is "SEMH", the format version, the CRC-32C of the rest, and a JSON object.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/internal/core/apierror"
 )
 
 // maxRanked is the number of names, and of prefixes, whose totals a ranking keeps in memory.

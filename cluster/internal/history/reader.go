@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/host/files"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/core/apierror"
+	"github.com/semanode/sema/internal/lib/wakeup"
+	"github.com/semanode/sema/internal/server/host/files"
 )
 
 // A reader reads blocks for one query, and collects its gaps.

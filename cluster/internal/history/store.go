@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/telemetry/ratelimit"
+	"github.com/semanode/sema/internal/lib/telemetry/ratelimit"
 )
 
 // The streams.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/lib/failpoint"
+	"github.com/semanode/sema/internal/server/host"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/failpoint"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 // A new leader continues cluster time from the last log entry, so the time since that entry is lost in a leader change.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/server/host"
 )
 
 func TestClockAdvancesFromBase(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 // deadlines is a heap of locks, ordered by deadline. A new leader builds it from the state and updates

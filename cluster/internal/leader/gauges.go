@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/host"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
+	"github.com/semanode/sema/internal/server/host"
 )
 
 // Gauges is a leader's current state, for metrics.

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/lib/failpoint"
 )
 
 // The state machine checks the quota on names against those that are in use. A waiting multi-lock takes its other names

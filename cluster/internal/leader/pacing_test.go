@@ -7,7 +7,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 func TestFastFollowersAreNotPaced(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/internal/core/apierror"
 )
 
 // A proposal is one or more commands that go into the same log entry, in order.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/server/host"
 )
 
 const (

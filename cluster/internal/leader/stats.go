@@ -6,7 +6,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/telemetry/histogram"
+	"github.com/semanode/sema/internal/lib/telemetry/histogram"
 )
 
 // Stats counts the work of a node's log entries, over all of its terms as leader. The counts of an

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/host/osfile"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
+	"github.com/semanode/sema/internal/lib/system/osfile"
 	"github.com/semanode/sema/internal/testutil"
 )
 

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/core/nesting"
 	"github.com/semanode/sema/internal/deadlock"
-	"github.com/semanode/sema/internal/nesting"
 )
 
 // pollGap is how long a waiter without a call still counts as part of a deadlock. An HTTP client continues a long

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/lib/failpoint"
 )
 
 // A member that is frozen or partitioned does not close its connections, so the waits that it forwarded appear to be

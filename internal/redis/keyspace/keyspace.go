@@ -18,8 +18,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semanode/sema/internal/session"
-	"github.com/semanode/sema/internal/telemetry/ratelimit"
+	"github.com/semanode/sema/internal/client/session"
+	"github.com/semanode/sema/internal/lib/telemetry/ratelimit"
 	"github.com/semanode/sema/internal/wire"
 )
 

@@ -1,4 +1,4 @@
-// Package endpointcases reads conformance/endpoints.json, the endpoints that all clients must read in the same way.
+// Package endpointcases reads tests/conformance/endpoints.json, the endpoints that all clients must read in the same way.
 package endpointcases
 
 import (

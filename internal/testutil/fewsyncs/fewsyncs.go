@@ -10,7 +10,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/server/host"
 )
 
 // Apply makes a node on h write BoltDB without syncs. Such a node ignores the free space of its disk.

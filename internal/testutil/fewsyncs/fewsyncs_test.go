@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/server/host"
 	"github.com/semanode/sema/internal/testutil"
 )
 

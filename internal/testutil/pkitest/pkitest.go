@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/lib/network/pki"
 )
 
 // CA is a certificate authority.

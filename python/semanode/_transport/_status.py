@@ -1,4 +1,4 @@
-"""Combines the status that each node reports. conformance/status.json has the cases that all clients share."""
+"""Combines the status that each node reports. tests/conformance/status.json has the cases that all clients share."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace

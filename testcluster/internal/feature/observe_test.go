@@ -7,7 +7,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 func TestDrawReachesEveryPairAndOmitsEveryFeature(t *testing.T) {
@@ -26,9 +26,9 @@ func TestDrawReachesEveryPairAndOmitsEveryFeature(t *testing.T) {
 
 func TestObserveCountsOnlyWhatTookEffect(t *testing.T) {
 	shared := sema.Terms{Shared: true}
-	h := history.History{Ops: []history.Op{
-		{Kind: history.Wait, Name: "a", Owner: "reader", Terms: shared, Protocol: history.OverHTTP, End: time.Second},
-		{Kind: history.Acquire, Name: "a", Owner: "writer", Protocol: history.OverUnary, Start: time.Hour, End: time.Hour},
+	h := oracle.History{Ops: []oracle.Op{
+		{Kind: oracle.Wait, Name: "a", Owner: "reader", Terms: shared, Protocol: oracle.OverHTTP, End: time.Second},
+		{Kind: oracle.Acquire, Name: "a", Owner: "writer", Protocol: oracle.OverUnary, Start: time.Hour, End: time.Hour},
 	}}
 	read := fsm.Command{Kind: fsm.Acquire, Name: "a", Owner: "reader", Timeout: time.Hour, Terms: &shared, Wait: true,
 		Attempt: sema.Attempt{Client: sema.ClientID{1}, Seq: 1, LowestOpen: 1}}
@@ -62,9 +62,9 @@ func TestObserveCountsOnlyWhatTookEffect(t *testing.T) {
 		{"during an upgrade", []fsm.Command{read, fsm.Mark(fsm.Level)}, 1, "shared + HTTP, shared + upgrade, HTTP + upgrade"},
 		{"after an upgrade", []fsm.Command{fsm.Mark(fsm.Level), write}, 1, "none"},
 	} {
-		var log history.Journal
+		var log oracle.Journal
 		for i, command := range c.commands {
-			log = append(log, history.Entry{Index: uint64(i + 1), Term: 1, At: time.Duration(i+1) * time.Second,
+			log = append(log, oracle.Entry{Index: uint64(i + 1), Term: 1, At: time.Duration(i+1) * time.Second,
 				Batch: fsm.Batch{Stamp: fsm.Stamp{Term: 1}, Commands: []fsm.Command{command}}})
 		}
 		if got, err := Observe(h, log, c.upgrade); err != nil || got.Met.String() != c.want {

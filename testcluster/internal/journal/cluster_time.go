@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // maxClockRate exceeds the rate of the fastest raw clock that a built-in fault produces.
@@ -13,7 +13,7 @@ const maxClockRate = 1.01
 
 // CheckClusterTime checks that time without a leader does not count against TTLs. Within a term,
 // cluster time may advance by at most the time since the term's first entry was stored.
-func (j *Journal) CheckClusterTime(log history.Journal) error {
+func (j *Journal) CheckClusterTime(log oracle.Journal) error {
 	terms := j.terms()
 	var term uint64
 	var base, clock fsm.Time // cluster time at the start of the term, and at the current entry

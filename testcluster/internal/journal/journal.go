@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // Journal records every log entry that any disk has stored, including entries that were later
@@ -123,10 +123,10 @@ func (j *Journal) CheckMatching() error {
 // Committed returns the log up to an index that is known to be committed. A committed entry is stored
 // on a majority of disks and is never overwritten there, so it is the entry that most nodes stored last
 // at its index.
-func (j *Journal) Committed(upTo uint64) (history.Journal, error) {
+func (j *Journal) Committed(upTo uint64) (oracle.Journal, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	var log history.Journal
+	var log oracle.Journal
 	for index := uint64(1); index <= upTo; index++ {
 		term, ok := j.storedByMost(index)
 		if !ok {
@@ -141,7 +141,7 @@ func (j *Journal) Committed(upTo uint64) (history.Journal, error) {
 			return nil, fmt.Errorf("entry %d, term %d: %w", index, term, err)
 		}
 		batch.Commands = slices.Clone(batch.Commands)
-		log = append(log, history.Entry{Index: index, Term: term, At: e.at, Batch: batch, Loaded: j.loaded[index]})
+		log = append(log, oracle.Entry{Index: index, Term: term, At: e.at, Batch: batch, Loaded: j.loaded[index]})
 	}
 	return log, nil
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/fsmsnapshot"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/testkit/fsmsnapshot"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // replicaState is a snapshot of a node's state machine, and the index of the last entry in it.
@@ -44,7 +44,7 @@ func replicaStates(replicas map[string]*fsm.Machine) ([]replicaState, error) {
 
 // CompareReplicas returns an error if a node's state differs from a replay of the committed log up to
 // the same index.
-func (j *Journal) CompareReplicas(log history.Journal, replicas map[string]*fsm.Machine) error {
+func (j *Journal) CompareReplicas(log oracle.Journal, replicas map[string]*fsm.Machine) error {
 	states, err := replicaStates(replicas)
 	if err != nil {
 		return err

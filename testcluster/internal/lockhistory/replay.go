@@ -12,7 +12,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // A Log holds the locks that a committed log granted.
@@ -50,7 +50,7 @@ func (l *lock) endedBy(index uint64) bool { return l.endIndex != 0 && l.endIndex
 const maxClockError = 5 * time.Second
 
 // Replay applies a committed log. The times of its entries count from began.
-func Replay(journal history.Journal, began time.Time) (*Log, error) {
+func Replay(journal oracle.Journal, began time.Time) (*Log, error) {
 	log := &Log{byToken: map[uint64]*lock{}, requests: map[sema.Attempt]fsm.Command{}}
 	machine := fsm.New()
 	for _, e := range journal {

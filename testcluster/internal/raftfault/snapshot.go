@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semanode/sema/internal/host/gate"
+	"github.com/semanode/sema/internal/testkit/gate"
 )
 
 // SnapshotPause makes a leader send the first half of a snapshot to each follower, and then pauses the

@@ -9,7 +9,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // change is the effect of a log entry on a lock.
@@ -65,7 +65,7 @@ func resolve(all []op, changes map[string][]change) (ops []op) {
 }
 
 // changesOf replays a log, and returns its changes both by name and by owner. It omits expiries.
-func changesOf(log history.Journal) (map[string][]change, error) {
+func changesOf(log oracle.Journal) (map[string][]change, error) {
 	changes := map[string][]change{}
 	locks := map[uint64]change{}
 	machine := fsm.New()

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/semanode/sema/internal/host"
-	"github.com/semanode/sema/internal/host/gate"
+	"github.com/semanode/sema/internal/server/host"
+	"github.com/semanode/sema/internal/testkit/gate"
 )
 
 // Clock simulates the clocks of a machine. They can drift or be slewed, and the wall clock can jump. It

@@ -3,7 +3,7 @@ package simlog
 import (
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/semanode/sema/internal/host/gate"
+	"github.com/semanode/sema/internal/testkit/gate"
 )
 
 // Gated returns the logger of a simulated machine. Logging blocks while machine is shut, which means

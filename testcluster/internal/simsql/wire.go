@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 // listenInterval is how often a connection that reads without a request polls the server for notifications.

@@ -3,8 +3,8 @@ package workload
 import (
 	"time"
 
-	"github.com/semanode/sema/internal/history"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
+	"github.com/semanode/sema/internal/testkit/oracle"
 	"github.com/semanode/sema/testcluster/internal/feature"
 )
 
@@ -26,7 +26,7 @@ func (w *Worker) RunBriefHolder() {
 	w.terms = w.Terms()
 	for w.awaitRound() {
 		for i := 0; i < briefCycles && w.stop.Err() == nil; i++ {
-			op := w.newAcquire(history.Wait, briefName, w.Timeout)
+			op := w.newAcquire(oracle.Wait, briefName, w.Timeout)
 			w.lock(op, func() { w.pause(briefHold) })
 		}
 	}

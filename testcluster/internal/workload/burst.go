@@ -9,7 +9,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // burstReaders is more than one log entry may admit.
@@ -20,19 +20,19 @@ const burstReaders = fsm.MaxEffects + 8
 type Burst struct {
 	Name               string // of the lock; no other worker may use it
 	Writer, Readers    *client.Client
-	WriterID, ReaderID string        // for history.Op.Client
+	WriterID, ReaderID string        // for oracle.Op.Client
 	Timeout            time.Duration // of all calls together, and the TTL of the locks
 }
 
 // Run performs the burst, and returns when all readers have released their locks or given up. It calls
 // releasing once, just before the writer's release or when it has failed to acquire the lock.
-func (b Burst) Run(rec *history.Recorder, releasing func()) {
+func (b Burst) Run(rec *oracle.Recorder, releasing func()) {
 	ctx, cancel := context.WithTimeout(context.Background(), b.Timeout)
 	defer cancel()
-	writer := history.Op{Client: b.WriterID, Kind: history.Acquire, Name: b.Name, Owner: "writer of " + b.Name, Timeout: b.Timeout}
+	writer := oracle.Op{Client: b.WriterID, Kind: oracle.Acquire, Name: b.Name, Owner: "writer of " + b.Name, Timeout: b.Timeout}
 	call := rec.Begin(writer)
 	info, err := b.Writer.Acquire(ctx, b.Name, writer.Owner, b.Timeout)
-	if RecordResult(call, info, err) != history.OK {
+	if RecordResult(call, info, err) != oracle.OK {
 		releasing()
 		return
 	}
@@ -48,21 +48,21 @@ func (b Burst) Run(rec *history.Recorder, releasing func()) {
 }
 
 // read waits for a shared lock and releases it. It calls queued once it is in the queue, or has failed.
-func (b Burst) read(ctx context.Context, rec *history.Recorder, owner string, queued func()) {
+func (b Burst) read(ctx context.Context, rec *oracle.Recorder, owner string, queued func()) {
 	defer queued()
-	op := history.Op{Client: b.ReaderID, Kind: history.Wait, Name: b.Name, Owner: owner, Timeout: b.Timeout, Terms: sema.Terms{Shared: true}}
+	op := oracle.Op{Client: b.ReaderID, Kind: oracle.Wait, Name: b.Name, Owner: owner, Timeout: b.Timeout, Terms: sema.Terms{Shared: true}}
 	call := rec.Begin(op)
 	info, err := b.Readers.WithTerms(op.Terms).(sema.Waiter).AcquireWait(ctx, b.Name, owner, b.Timeout, func(p sema.Place) {
 		call.Placed(p.Position)
 		queued()
 	})
-	if RecordResult(call, info, err) == history.OK {
+	if RecordResult(call, info, err) == oracle.OK {
 		b.release(ctx, rec, b.Readers, b.ReaderID, info.Token)
 	}
 }
 
-func (b Burst) release(ctx context.Context, rec *history.Recorder, cl *client.Client, id string, token uint64) {
-	call := rec.Begin(history.Op{Client: id, Kind: history.Release, Name: b.Name, Token: token})
+func (b Burst) release(ctx context.Context, rec *oracle.Recorder, cl *client.Client, id string, token uint64) {
+	call := rec.Begin(oracle.Op{Client: id, Kind: oracle.Release, Name: b.Name, Token: token})
 	_, err := cl.ReleaseToken(ctx, b.Name, token)
 	RecordResult(call, sema.Info{}, err)
 }

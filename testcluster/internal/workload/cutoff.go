@@ -7,18 +7,18 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/history"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // revoke revokes the current holder's lock, as an administrator would.
 func (w *Worker) revoke(name string) {
 	info, outcome := w.get(name)
-	if outcome != history.OK || info.Token == 0 {
+	if outcome != oracle.OK || info.Token == 0 {
 		return
 	}
 	grace := w.grace()
-	ctx, cancel, call := w.begin(history.Op{Kind: history.Revoke, Name: name, Token: info.Token, Grace: grace})
+	ctx, cancel, call := w.begin(oracle.Op{Kind: oracle.Revoke, Name: name, Token: info.Token, Grace: grace})
 	defer cancel()
 	info, err := w.client.Revoke(ctx, name, info.Token, grace)
 	recordTakeAway(call, info, err)
@@ -32,7 +32,7 @@ func (w *Worker) grace() time.Duration {
 // recordEnd waits until work is done or the lock is lost, and records the end of the handle. If the lock
 // is revoked or reaches its maximum hold time, the holder ignores the signal for as long as its lease
 // allows. It may run concurrently with the worker's other methods.
-func (w *Worker) recordEnd(work context.Context, lock *client.Lock, held *history.Held) {
+func (w *Worker) recordEnd(work context.Context, lock *client.Lock, held *oracle.Held) {
 	select {
 	case <-lock.Context().Done():
 	case <-work.Done():

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/testkit/fakenode"
+	"github.com/semanode/sema/internal/testkit/oracle"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
@@ -21,16 +21,16 @@ func TestTakingAwayWithLostResponseIsNoViolation(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				node := new(fakenode.Node)
-				rec := history.NewRecorder()
+				rec := oracle.NewRecorder()
 				local := transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: node})
 				defer local.Stop()
 				c := client.NewLocal(local, nil)
 				defer c.Close()
-				call := rec.Begin(history.Op{Client: "holder", Kind: history.Acquire, Name: "a", Owner: "holder-1", Timeout: time.Minute})
+				call := rec.Begin(oracle.Op{Client: "holder", Kind: oracle.Acquire, Name: "a", Owner: "holder-1", Timeout: time.Minute})
 				info, err := c.Acquire(t.Context(), "a", "holder-1", time.Minute)
 				RecordResult(call, info, err)
 
-				release := rec.Begin(history.Op{Client: "holder", Kind: history.Release, Name: "a", Token: info.Token})
+				release := rec.Begin(oracle.Op{Client: "holder", Kind: oracle.Release, Name: "a", Token: info.Token})
 				node.Intercept(func(_ context.Context, req any, apply func() error) error {
 					switch req.(type) {
 					case wire.RevokeRequest, wire.ForceReleaseRequest:
@@ -45,10 +45,10 @@ func TestTakingAwayWithLostResponseIsNoViolation(t *testing.T) {
 				RecordResult(release, node.Holder("a"), nil)
 
 				h := rec.History()
-				if last := h.Ops[len(h.Ops)-1]; last.Token != info.Token || last.Outcome != history.OK {
+				if last := h.Ops[len(h.Ops)-1]; last.Token != info.Token || last.Outcome != oracle.OK {
 					t.Fatalf("the last call is %v", last)
 				}
-				if report := history.Check(h, nil, history.Limits{}); !report.OK() {
+				if report := oracle.Check(h, nil, oracle.Limits{}); !report.OK() {
 					t.Error(report)
 				}
 			})

@@ -8,7 +8,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // awkward has characters that are valid in names and owners but often mishandled: quotes, path and
@@ -52,7 +52,7 @@ func AddHeavyLocks(cl *client.Client) error {
 
 // watch reads all semaphores through a watch, and records the result as stale reads.
 func (w *Worker) watch() {
-	w.readAll(history.Stale, func(ctx context.Context) (infos []sema.Info, _ error) {
+	w.readAll(oracle.Stale, func(ctx context.Context) (infos []sema.Info, _ error) {
 		var view client.View
 		for change, err := range w.client.Watch(ctx, NamePrefix) {
 			if err != nil {

@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semanode/sema/internal/history"
-	"github.com/semanode/sema/internal/network/clientport"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
+	"github.com/semanode/sema/internal/server/clientport"
+	"github.com/semanode/sema/internal/testkit/oracle"
 	"github.com/semanode/sema/testcluster/internal/callfault"
 )
 
@@ -24,7 +24,7 @@ import (
 // simulated proxy that spreads requests over the nodes and repeats some. It is safe for concurrent use.
 type httpCaller struct {
 	machine   HTTPMachine
-	rec       *history.Recorder
+	rec       *oracle.Recorder
 	transport *http.Transport
 	numbers   attemptNumbers
 	roundTrip time.Duration // the longest, without faults
@@ -48,7 +48,7 @@ type HTTPMachine struct {
 	MaxLatency time.Duration // one way, without faults
 }
 
-func newHTTPCaller(stop context.Context, machine HTTPMachine, rec *history.Recorder, seed uint64) *httpCaller {
+func newHTTPCaller(stop context.Context, machine HTTPMachine, rec *oracle.Recorder, seed uint64) *httpCaller {
 	roundTrip := max(time.Millisecond, 2*machine.MaxLatency)
 	return &httpCaller{
 		machine: machine, rec: rec, stop: stop, chance: rand.New(rand.NewPCG(seed, 7)),
@@ -83,14 +83,14 @@ func (h *httpCaller) send(ctx context.Context, req httpRequest) httpResponse {
 	if h.machine.Faults.MaybeDelay(ctx) != nil {
 		return httpResponse{}
 	}
-	if req.call != 0 && req.attempt == history.NoAttempt {
+	if req.call != 0 && req.attempt == oracle.NoAttempt {
 		return h.exchange(ctx, req)
 	}
 	if delay, yes := h.machine.Faults.Draw(callfault.Duplicate); yes {
 		h.sendCopy(req, delay)
 	}
 	choice := h.intN(20)
-	if req.kind == history.Acquire && choice > 15 { // an acquire that does not wait has many outcomes to repeat
+	if req.kind == oracle.Acquire && choice > 15 { // an acquire that does not wait has many outcomes to repeat
 		choice = 2
 	}
 	switch choice {
@@ -126,9 +126,9 @@ func (h *httpCaller) sendCopy(req httpRequest, delay time.Duration) {
 
 // exchange sends a request to a random node and records it. ctx must have a deadline.
 func (h *httpCaller) exchange(ctx context.Context, req httpRequest) httpResponse {
-	record := history.Request{Op: req.call, Kind: req.kind, Attempt: req.attempt, Copy: req.copy,
+	record := oracle.Request{Op: req.call, Kind: req.kind, Attempt: req.attempt, Copy: req.copy,
 		Node: h.machine.Nodes[h.intN(int64(len(h.machine.Nodes)))], Start: h.rec.At(time.Now())}
-	var call *history.Call
+	var call *oracle.Call
 	if req.call == 0 {
 		deadline, _ := ctx.Deadline()
 		req.op.Patience = time.Until(deadline)

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/semanode/sema/internal/history"
-	"github.com/semanode/sema/internal/network/clientport"
+	"github.com/semanode/sema/internal/server/clientport"
+	"github.com/semanode/sema/internal/testkit/oracle"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -25,12 +25,12 @@ func TestHTTPCallerClosesAnUnusedConnectionBeforeTheNode(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			return callerEnd, nil
 		}
-		caller := newHTTPCaller(t.Context(), HTTPMachine{Dial: slowDial, Port: "7362"}, history.NewRecorder(), 1)
+		caller := newHTTPCaller(t.Context(), HTTPMachine{Dial: slowDial, Port: "7362"}, oracle.NewRecorder(), 1)
 		defer caller.close()
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		_, err := caller.roundTripTo(ctx, "n1", httpRequest{kind: history.Touch})
+		_, err := caller.roundTripTo(ctx, "n1", httpRequest{kind: oracle.Touch})
 		if !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("request: error %v, want a timeout", err)
 		}

@@ -12,18 +12,18 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // The JSON types in this file follow docs/clients/http.md, and deliberately share no code with the server.
 
 type httpRequest struct {
-	op history.Op
+	op oracle.Op
 	// call is the ID of op if it is an acquire or changes a limit, which its worker records. Otherwise it is 0, and
 	// each request is recorded as a separate op.
 	call    int
-	kind    history.Kind // differs from op.Kind if the request cancels an acquire
-	attempt history.AttemptKind
+	kind    oracle.Kind // differs from op.Kind if the request cancels an acquire
+	attempt oracle.AttemptKind
 	key     attemptJSON
 	wait    time.Duration
 	retry   bool
@@ -63,22 +63,22 @@ type partJSON struct {
 func (r httpRequest) encode() (method, path string, body []byte) {
 	fields := requestJSON{attemptJSON: r.key, partJSON: partJSON{Name: r.op.Name}, Token: r.op.Token}
 	switch r.kind {
-	case history.Get:
+	case oracle.Get:
 		return http.MethodGet, "/v1/get?name=" + url.QueryEscape(r.op.Name), nil
-	case history.Touch:
+	case oracle.Touch:
 		path = "/v1/touch"
-	case history.Release:
+	case oracle.Release:
 		path = "/v1/release"
-	case history.Force:
+	case oracle.Force:
 		path = "/v1/force-release"
-	case history.Revoke:
+	case oracle.Revoke:
 		path = "/v1/revoke"
 		fields.Grace = r.op.Grace.String()
-	case history.SetLimit:
+	case oracle.SetLimit:
 		path = "/v1/limit"
 		fields.Owner = r.op.Owner
 		fields.Limit = &r.op.Permits
-	case history.ClearLimit:
+	case oracle.ClearLimit:
 		path = "/v1/limit"
 		fields.Clear = true
 	default:
@@ -167,49 +167,49 @@ func (r httpResponse) backoff() time.Duration {
 var errAttemptCanceled = errors.New("the caller canceled the attempt")
 
 // result translates the response to the result of op in a history.
-func (r httpResponse) result(op history.Op) (history.Outcome, sema.Info, error) {
+func (r httpResponse) result(op oracle.Op) (oracle.Outcome, sema.Info, error) {
 	failure := fmt.Errorf("%d %s %s", r.Status, r.Code, r.body.Error.Message)
 	cutoff := &sema.CutoffError{Reason: cutoffReasons[r.body.Error.Reason]}
 	switch {
 	case r.canceled:
-		return history.Failed, sema.Info{}, fmt.Errorf("%w after %w", errAttemptCanceled, failure)
+		return oracle.Failed, sema.Info{}, fmt.Errorf("%w after %w", errAttemptCanceled, failure)
 	case r.Status == http.StatusOK:
 		return r.success(op)
 	case r.Code == "NOT_HELD" && cutoff.Reason != 0:
-		return history.Failed, sema.Info{}, cutoff
+		return oracle.Failed, sema.Info{}, cutoff
 	case r.Status == http.StatusGone && cutoff.Reason != 0: // the lock stays until it expires
-		return history.Unknown, sema.Info{}, cutoff
+		return oracle.Unknown, sema.Info{}, cutoff
 	case r.Code == "NOT_FOUND":
-		return history.Failed, sema.Info{}, sema.ErrNotFound
+		return oracle.Failed, sema.Info{}, sema.ErrNotFound
 	case r.Code == "NOT_HELD":
-		return history.Failed, sema.Info{}, sema.ErrNotHeld
-	case r.Status == http.StatusConflict && op.Kind == history.Wait: // the holder may be out of date
-		return history.Failed, sema.Info{}, sema.ErrHeld
+		return oracle.Failed, sema.Info{}, sema.ErrNotHeld
+	case r.Status == http.StatusConflict && op.Kind == oracle.Wait: // the holder may be out of date
+		return oracle.Failed, sema.Info{}, sema.ErrHeld
 	case r.Status == http.StatusConflict:
 		info := sema.Info{Status: r.body.Status, Name: r.body.Name, Owner: r.body.Holder, Token: r.body.HolderToken}
 		info.SetSharing(sema.Sharing{Finished: true}) // it may be: a rejection does not include that field
-		return history.OK, info, nil
+		return oracle.OK, info, nil
 	case r.Status == http.StatusGone, r.Status == http.StatusServiceUnavailable, r.Status == http.StatusTooManyRequests,
 		r.Status == http.StatusNotImplemented:
-		return history.Failed, sema.Info{}, failure
+		return oracle.Failed, sema.Info{}, failure
 	}
-	return history.Unknown, sema.Info{}, failure
+	return oracle.Unknown, sema.Info{}, failure
 }
 
 // success translates a 200 response.
-func (r httpResponse) success(op history.Op) (history.Outcome, sema.Info, error) {
+func (r httpResponse) success(op oracle.Op) (oracle.Outcome, sema.Info, error) {
 	info := sema.Info{Status: r.body.Status, Name: r.body.Name, Owner: r.body.Owner, Token: r.body.Token}
 	switch {
-	case op.Kind == history.Release, op.Kind == history.Force, op.Kind == history.Revoke:
+	case op.Kind == oracle.Release, op.Kind == oracle.Force, op.Kind == oracle.Revoke:
 		info = sema.Info{}
-	case op.Kind == history.Get && len(r.body.Holders) == 0:
-		return history.Failed, sema.Info{}, sema.ErrNotFound
-	case op.Kind == history.Get:
+	case op.Kind == oracle.Get && len(r.body.Holders) == 0:
+		return oracle.Failed, sema.Info{}, sema.ErrNotFound
+	case op.Kind == oracle.Get:
 		first := r.body.Holders[0]
 		info.Owner = first.Owner
 		info.Token = first.HolderToken
 		info.SetSharing(sema.Sharing{Finished: first.Finished})
-	case op.Kind == history.Touch:
+	case op.Kind == oracle.Touch:
 		info.SetCutoff(sema.Cutoff{Reason: cutoffReasons[r.body.Cutoff.Reason]})
 	default:
 		var slots, fences []string
@@ -220,7 +220,7 @@ func (r httpResponse) success(op history.Op) (history.Outcome, sema.Info, error)
 		info.SetSharing(sema.Sharing{Terms: op.Terms.Canonical(), // a grant does not repeat the options
 			Slots: joinSlots(r.body.Slots), AlsoSlots: strings.Join(slots, ";"), AlsoFences: strings.Join(fences, ";")})
 	}
-	return history.OK, info, nil
+	return oracle.OK, info, nil
 }
 
 func joinSlots(slots []int) string {

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/history"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // RunIdle runs the idle workload, with one worker per semaphore. In each round all workers acquire
@@ -25,14 +25,14 @@ func RunIdle(workers []*Worker) {
 // hold time. After Timeout it acquires the lock again, which shows when the lock became available.
 func (w *Worker) idleRound(name string) {
 	if w.chance.IntN(2) == 0 {
-		w.acquireUntilGranted(history.Acquire, name, w.Timeout, sema.Terms{})
-	} else if op, ok := w.acquireUntilGranted(history.Acquire, name, time.Minute, sema.Terms{AtLeast: w.Timeout}); ok {
+		w.acquireUntilGranted(oracle.Acquire, name, w.Timeout, sema.Terms{})
+	} else if op, ok := w.acquireUntilGranted(oracle.Acquire, name, time.Minute, sema.Terms{AtLeast: w.Timeout}); ok {
 		w.release(op, op.Token)
 	}
 	wakeup.Sleep(w.stop, w.Timeout)
-	kind := history.Acquire
+	kind := oracle.Acquire
 	if w.chance.IntN(3) == 0 {
-		kind = history.Wait
+		kind = oracle.Wait
 	}
 	if op, ok := w.acquireUntilGranted(kind, name, time.Minute, sema.Terms{}); ok {
 		w.release(op, op.Token)
@@ -41,26 +41,26 @@ func (w *Worker) idleRound(name string) {
 
 // acquireUntilGranted acquires a lock by polling once per second or by waiting. It returns false if the run ends
 // first.
-func (w *Worker) acquireUntilGranted(kind history.Kind, name string, ttl time.Duration, terms sema.Terms) (history.Op, bool) {
+func (w *Worker) acquireUntilGranted(kind oracle.Kind, name string, ttl time.Duration, terms sema.Terms) (oracle.Op, bool) {
 	for ; w.stop.Err() == nil; wakeup.Sleep(w.stop, time.Second) {
 		op := w.newAcquire(kind, name, ttl)
 		op.Terms = terms
 		ctx, cancel, call := w.begin(op)
 		var info sema.Info
 		var err error
-		if kind == history.Wait {
+		if kind == oracle.Wait {
 			info, err = w.service(terms).(sema.Waiter).AcquireWait(w.stop, name, op.Owner, ttl, func(p sema.Place) { call.Placed(p.Position) })
 		} else {
 			info, err = w.service(terms).Acquire(ctx, name, op.Owner, ttl)
 		}
 		cancel()
 		switch outcome := RecordResult(call, info, err); {
-		case outcome == history.OK && info.Status == sema.Acquired:
+		case outcome == oracle.OK && info.Status == sema.Acquired:
 			op.Token = info.Token
 			return op, true
-		case outcome == history.Unknown:
+		case outcome == oracle.Unknown:
 			w.release(op, 0)
 		}
 	}
-	return history.Op{}, false
+	return oracle.Op{}, false
 }

@@ -8,21 +8,21 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/history"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/wakeup"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // largeClient holds many locks at once, and replaces those that it loses.
 type largeClient struct {
 	machine string
 	cl      *client.Client
-	rec     *history.Recorder
+	rec     *oracle.Recorder
 	ttl     time.Duration
 	calls   chan struct{} // limits concurrent acquires and releases
 }
 
 // RunLargeClient holds w.Locks locks until ctx is done.
-func RunLargeClient(ctx context.Context, w Config, machine string, cl *client.Client, rec *history.Recorder) {
+func RunLargeClient(ctx context.Context, w Config, machine string, cl *client.Client, rec *oracle.Recorder) {
 	l := largeClient{machine: machine, cl: cl, rec: rec, ttl: w.LockTimeout, calls: make(chan struct{}, 1000)}
 	var wg sync.WaitGroup
 	for i := range w.Locks {
@@ -40,7 +40,7 @@ func RunLargeClient(ctx context.Context, w Config, machine string, cl *client.Cl
 func (l largeClient) hold(ctx context.Context, name, owner string) {
 	id := l.machine + "-large"
 	l.calls <- struct{}{}
-	call := l.rec.Begin(history.Op{Client: id, Kind: history.Wait, Name: name, Owner: owner, Timeout: l.ttl})
+	call := l.rec.Begin(oracle.Op{Client: id, Kind: oracle.Wait, Name: name, Owner: owner, Timeout: l.ttl})
 	lock, err := l.cl.TryLock(ctx, name, client.LockOptions{Owner: owner, Timeout: l.ttl, WindDown: noWindDown})
 	<-l.calls
 	if err != nil {
@@ -48,7 +48,7 @@ func (l largeClient) hold(ctx context.Context, name, owner string) {
 		return
 	}
 	RecordResult(call, lock.Info(), nil)
-	held := l.rec.Hold(history.Hold{Op: call.ID(), Client: id, Name: name, Owner: owner, Token: lock.Token(), WindDown: noWindDown})
+	held := l.rec.Hold(oracle.Hold{Op: call.ID(), Client: id, Name: name, Owner: owner, Token: lock.Token(), WindDown: noWindDown})
 	<-lock.Context().Done()
 	held.End(ctx.Err() == nil, l.rec.At(lock.Deadline()))
 	if ctx.Err() == nil {
@@ -56,6 +56,6 @@ func (l largeClient) hold(ctx context.Context, name, owner string) {
 	}
 	l.calls <- struct{}{}
 	defer func() { <-l.calls }()
-	call = l.rec.Begin(history.Op{Client: id, Kind: history.Release, Name: name, Token: lock.Token()})
+	call = l.rec.Begin(oracle.Op{Client: id, Kind: oracle.Release, Name: name, Token: lock.Token()})
 	unlock(context.Background(), call, lock)
 }

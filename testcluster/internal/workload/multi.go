@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/testkit/oracle"
 )
 
 // otherParts returns up to three names other than first, in random order and each in a random mode.
@@ -23,7 +23,7 @@ func (w *Worker) otherParts(first string) sema.Parts {
 }
 
 // anyName returns the name of an acquire or, for a multi-lock, one of its other names.
-func (w *Worker) anyName(op history.Op) string {
+func (w *Worker) anyName(op oracle.Op) string {
 	if also := slices.Collect(op.Terms.Also.All()); len(also) > 0 {
 		return also[w.chance.IntN(len(also))].Name
 	}
@@ -31,7 +31,7 @@ func (w *Worker) anyName(op history.Op) string {
 }
 
 // extraWait returns how much longer than usual an acquire may wait: up to one TTL for each name of a multi-lock.
-func (w *Worker) extraWait(op history.Op) time.Duration {
+func (w *Worker) extraWait(op oracle.Op) time.Duration {
 	if n := op.Terms.Also.Len(); n > 0 {
 		return time.Duration(w.chance.Int64N(int64(n+1) * int64(op.Timeout)))
 	}
@@ -45,8 +45,8 @@ func (w *Worker) nest(timeout time.Duration) {
 	if i == j {
 		return
 	}
-	outer := w.newAcquire(history.Wait, w.Name(min(i, j)), timeout)
-	inner := w.newAcquire(history.Wait, w.Name(max(i, j)), timeout)
+	outer := w.newAcquire(oracle.Wait, w.Name(min(i, j)), timeout)
+	inner := w.newAcquire(oracle.Wait, w.Name(max(i, j)), timeout)
 	outer.Terms.Also = sema.Parts{}
 	inner.Terms.Also = sema.Parts{}
 	w.lock(outer, func() { w.lock(inner, nil) })

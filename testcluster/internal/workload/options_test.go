@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/history"
+	"github.com/semanode/sema/internal/testkit/oracle"
 	"github.com/semanode/sema/testcluster/internal/feature"
 )
 
 // drawAcquires returns many acquires of a worker with the given features.
-func drawAcquires(features feature.Set) (ops []history.Op) {
+func drawAcquires(features feature.Set) (ops []oracle.Op) {
 	w := NewWorker(Config{Features: features, Semaphores: 6, Timeout: time.Second}, "w", nil, nil, 1, nil)
 	for range 500 {
-		ops = append(ops, w.newAcquire(history.Acquire, w.Name(0), time.Second))
+		ops = append(ops, w.newAcquire(oracle.Acquire, w.Name(0), time.Second))
 	}
 	return ops
 }
@@ -25,7 +25,7 @@ func TestWorkersUseEveryLockOption(t *testing.T) {
 	ops := drawAcquires(feature.All)
 	known := feature.Set(0)
 	encode := func(terms sema.Terms) []byte {
-		_, _, body := httpRequest{kind: history.Acquire, op: history.Op{Terms: terms}}.encode()
+		_, _, body := httpRequest{kind: oracle.Acquire, op: oracle.Op{Terms: terms}}.encode()
 		return body
 	}
 	for i, field := range reflect.VisibleFields(reflect.TypeFor[sema.Terms]()) {

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/history"
 	"github.com/semanode/sema/internal/redis/resp"
+	"github.com/semanode/sema/internal/testkit/oracle"
 	"github.com/semanode/sema/testcluster/internal/respconn"
 )
 
@@ -33,11 +33,11 @@ type redisWorker struct {
 
 // RunRedisWorker uses locks through the gateway that dial connects to, until stop is done.
 func RunRedisWorker(stop context.Context, cfg Config, id string, dial func(context.Context) (net.Conn, error),
-	rec *history.Recorder, seed uint64) {
+	rec *oracle.Recorder, seed uint64) {
 	w := redisWorker{Worker: NewWorker(cfg, id, nil, rec, seed, stop), dial: dial}
 	for w.pause(w.Think) {
 		ttl := (w.Timeout + time.Duration(w.chance.Int64N(int64(3*w.Timeout)))).Truncate(time.Millisecond)
-		op := w.newAcquire(history.Acquire, w.Name(w.chance.IntN(w.Semaphores)), ttl)
+		op := w.newAcquire(oracle.Acquire, w.Name(w.chance.IntN(w.Semaphores)), ttl)
 		op.Terms = sema.Terms{}
 		if op.Token = w.acquire(op); op.Token != 0 {
 			w.hold(op)
@@ -45,15 +45,15 @@ func RunRedisWorker(stop context.Context, cfg Config, id string, dial func(conte
 	}
 }
 
-func (w *redisWorker) begin(op history.Op) *history.Call {
+func (w *redisWorker) begin(op oracle.Op) *oracle.Call {
 	op.Client = w.id
-	op.Protocol = history.OverRedis
+	op.Protocol = oracle.OverRedis
 	op.Patience = redisTimeout
 	return w.rec.Begin(op)
 }
 
 // acquire sets the key and reads its token. It returns 0 if it got none.
-func (w *redisWorker) acquire(op history.Op) uint64 {
+func (w *redisWorker) acquire(op oracle.Op) uint64 {
 	call := w.begin(op)
 	reply, err := w.do("SET", op.Name, op.Owner, "NX", "PX", milliseconds(op.Timeout))
 	if err == nil && reply.Kind == resp.KindNull {
@@ -65,30 +65,30 @@ func (w *redisWorker) acquire(op history.Op) uint64 {
 	}
 	switch reply, err = w.do("SEMA.TOKEN", op.Name, op.Owner); {
 	case err != nil:
-		call.End(history.Unknown, sema.Info{}, errors.New(err.Error()))
+		call.End(oracle.Unknown, sema.Info{}, errors.New(err.Error()))
 	case reply.Kind != resp.KindInt: // the lock is gone already
-		call.End(history.Unknown, sema.Info{}, sema.ErrHeld)
+		call.End(oracle.Unknown, sema.Info{}, sema.ErrHeld)
 	default:
-		call.End(history.OK, sema.Info{Status: sema.Acquired, Name: op.Name, Owner: op.Owner, Token: uint64(reply.Int)}, nil)
+		call.End(oracle.OK, sema.Info{Status: sema.Acquired, Name: op.Name, Owner: op.Owner, Token: uint64(reply.Int)}, nil)
 	}
 	return uint64(reply.Int)
 }
 
 // hold may renew a lock, and usually releases it.
-func (w *redisWorker) hold(lock history.Op) {
+func (w *redisWorker) hold(lock oracle.Op) {
 	for w.chance.IntN(3) > 0 && w.pause(lock.Timeout/3) {
-		if w.change(history.Touch, extendScript, lock) == history.Failed {
+		if w.change(oracle.Touch, extendScript, lock) == oracle.Failed {
 			break
 		}
 	}
 	if w.pause(lock.Timeout/3) && w.chance.IntN(10) > 0 {
-		w.change(history.Release, unlockScript, lock)
+		w.change(oracle.Release, unlockScript, lock)
 	}
 }
 
 // change runs a script on a lock.
-func (w *redisWorker) change(kind history.Kind, script string, lock history.Op) history.Outcome {
-	call := w.begin(history.Op{Kind: kind, Name: lock.Name, Token: lock.Token})
+func (w *redisWorker) change(kind oracle.Kind, script string, lock oracle.Op) oracle.Outcome {
+	call := w.begin(oracle.Op{Kind: kind, Name: lock.Name, Token: lock.Token})
 	reply, err := w.do("EVAL", script, "1", lock.Name, lock.Owner, milliseconds(lock.Timeout))
 	if err == nil && reply.Int == 0 {
 		err = sema.ErrHeld // not ErrNotHeld: the gateway hides an expired lock that other protocols still report

@@ -1,4 +1,4 @@
-// The clients of all languages must agree on the results in this file, and conformance/spread.json has their common test
+// The clients of all languages must agree on the results in this file, and tests/conformance/spread.json has their common test
 // cases. A client with another assignment must use another group name, or some shards would have no worker.
 
 import { createHash } from "node:crypto";

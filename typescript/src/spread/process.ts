@@ -1,5 +1,5 @@
 // Identifies the process of a worker, in a tag at the end of its owner in the group. The clients of all languages must
-// agree on the tag, and conformance/spread.json has their common test cases.
+// agree on the tag, and tests/conformance/spread.json has their common test cases.
 
 import { randomInt } from "node:crypto";
 import { hostname } from "node:os";

@@ -1,4 +1,4 @@
-// Combines the status that each node reports. conformance/status.json has the cases that all clients share.
+// Combines the status that each node reports. tests/conformance/status.json has the cases that all clients share.
 
 import type { ClusterStatus, NodeStatus } from "../types.js";
 

@@ -17,7 +17,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/semanode/sema/bench/internal/proc"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
 )
 
 // Command is the first argument of a child process. A program that uses this package must then call [Serve] with the

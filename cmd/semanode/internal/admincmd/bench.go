@@ -13,8 +13,8 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/connect"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
-	"github.com/semanode/sema/internal/host/tuning"
-	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/lib/system/tuning"
+	"github.com/semanode/sema/internal/testkit/load"
 )
 
 const benchHelp = `Bench generates load and reports throughput and latency (p50, p99 and max, in

@@ -7,7 +7,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
-	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/testkit/load"
 )
 
 // benchJSON is the JSON form of a result. Its first fields match those of the benchmarks of other lock

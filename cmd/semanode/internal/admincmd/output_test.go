@@ -8,8 +8,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
-	"github.com/semanode/sema/internal/accessmode"
-	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/core/accessmode"
+	"github.com/semanode/sema/internal/testkit/load"
 	"github.com/semanode/sema/internal/testutil"
 )
 

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/semanode/sema/internal/host/osfile"
+	"github.com/semanode/sema/internal/lib/system/osfile"
 )
 
 // rotateBackups frees path for a new backup. It renames path to path.1, path.1 to path.2 and so on, and deletes the

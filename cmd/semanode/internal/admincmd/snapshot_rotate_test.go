@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semanode/sema/backup"
+	"github.com/semanode/sema/internal/server/backup"
 )
 
 func TestSaveRotatesBackups(t *testing.T) {

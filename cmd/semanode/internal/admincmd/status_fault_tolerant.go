@@ -8,7 +8,7 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/quorum"
-	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/client/rpcclient"
 )
 
 // toleranceJSON holds the fields that --fault-tolerant adds to the JSON output.

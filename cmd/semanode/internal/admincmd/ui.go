@@ -21,8 +21,8 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/connect"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
-	"github.com/semanode/sema/internal/httpapi"
-	"github.com/semanode/sema/internal/webui"
+	"github.com/semanode/sema/internal/server/httpapi"
+	"github.com/semanode/sema/internal/server/webui"
 )
 
 func NewUI() *cobra.Command {

@@ -15,10 +15,10 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
-	"github.com/semanode/sema/internal/identity"
-	"github.com/semanode/sema/internal/network/hostport"
-	"github.com/semanode/sema/internal/network/pki"
-	"github.com/semanode/sema/internal/text/shelltext"
+	"github.com/semanode/sema/internal/lib/network/hostport"
+	"github.com/semanode/sema/internal/lib/network/pki"
+	"github.com/semanode/sema/internal/lib/text/shelltext"
+	"github.com/semanode/sema/internal/wire/identity"
 )
 
 const (

@@ -15,9 +15,9 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
-	"github.com/semanode/sema/internal/host/osfile"
-	"github.com/semanode/sema/internal/network/pki"
-	"github.com/semanode/sema/internal/text/textfile"
+	"github.com/semanode/sema/internal/lib/network/pki"
+	"github.com/semanode/sema/internal/lib/system/osfile"
+	"github.com/semanode/sema/internal/lib/text/textfile"
 )
 
 // authority loads the CA that signs. With --with-ca, the copy in the output directory must already trust it.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
-	"github.com/semanode/sema/internal/identity"
-	"github.com/semanode/sema/internal/network/pki"
-	"github.com/semanode/sema/internal/text/textfile"
+	"github.com/semanode/sema/internal/lib/network/pki"
+	"github.com/semanode/sema/internal/lib/text/textfile"
+	"github.com/semanode/sema/internal/wire/identity"
 )
 
 // isCurrent reports whether an existing certificate can be kept. It must be renewed if it does not fit the request, is

@@ -13,9 +13,9 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
-	"github.com/semanode/sema/internal/identity"
-	"github.com/semanode/sema/internal/network/pki"
-	"github.com/semanode/sema/internal/text/textfile"
+	"github.com/semanode/sema/internal/lib/network/pki"
+	"github.com/semanode/sema/internal/lib/text/textfile"
+	"github.com/semanode/sema/internal/wire/identity"
 )
 
 func newCertShowCmd() *cobra.Command {

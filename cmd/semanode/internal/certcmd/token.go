@@ -7,11 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
-	"github.com/semanode/sema/internal/text/shellquote"
+	"github.com/semanode/sema/internal/lib/text/shellquote"
+	"github.com/semanode/sema/internal/server/access"
 )
 
 func NewToken() *cobra.Command {

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/lib/wakeup"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/testcluster"
 )
 

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema/internal/lib/text/shellquote"
 	"github.com/semanode/sema/internal/testutil"
-	"github.com/semanode/sema/internal/text/shellquote"
 )
 
 // state returns the state of a process as /proc shows it, or "Z" if it has exited.

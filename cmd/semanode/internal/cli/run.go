@@ -14,9 +14,9 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
-	"github.com/semanode/sema/internal/host/tuning"
-	"github.com/semanode/sema/internal/text/escape"
-	"github.com/semanode/sema/internal/text/secret"
+	"github.com/semanode/sema/internal/lib/system/tuning"
+	"github.com/semanode/sema/internal/lib/text/escape"
+	"github.com/semanode/sema/internal/lib/text/secret"
 )
 
 // Run runs the command in args, where args[0] is the program name, and returns the exit code.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
-	"github.com/semanode/sema/internal/host/errno"
-	"github.com/semanode/sema/internal/network/hostport"
+	"github.com/semanode/sema/internal/lib/network/hostport"
+	"github.com/semanode/sema/internal/lib/system/errno"
 )
 
 // The client retries refused connections, because they are normal while a node restarts. A user who has

@@ -8,7 +8,7 @@ import (
 
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
-	"github.com/semanode/sema/internal/network/hostport"
+	"github.com/semanode/sema/internal/lib/network/hostport"
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 

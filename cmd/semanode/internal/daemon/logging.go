@@ -14,7 +14,7 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 	"github.com/semanode/sema/cmd/semanode/internal/version"
-	"github.com/semanode/sema/internal/telemetry/asynclog"
+	"github.com/semanode/sema/internal/lib/telemetry/asynclog"
 )
 
 // RedirectLogs sends the output of the packages log and grpclog to stderr. It affects the whole

@@ -16,8 +16,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/semanode/sema/internal/text/textfile"
-	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/lib/text/textfile"
+	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 const (

@@ -20,9 +20,9 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/quorum"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/accessmode"
-	"github.com/semanode/sema/internal/network/loopback"
-	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/client/rpcclient"
+	"github.com/semanode/sema/internal/core/accessmode"
+	"github.com/semanode/sema/internal/lib/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/fuzz"
 )

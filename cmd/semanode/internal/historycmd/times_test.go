@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
-	"github.com/semanode/sema/internal/text/period"
+	"github.com/semanode/sema/internal/lib/text/period"
 )
 
 func timeIn(t testing.TB, zone, text string) time.Time {

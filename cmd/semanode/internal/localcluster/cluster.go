@@ -20,9 +20,9 @@ import (
 
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
-	"github.com/semanode/sema/internal/host"
-	"github.com/semanode/sema/internal/host/errno"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
+	"github.com/semanode/sema/internal/lib/system/errno"
+	"github.com/semanode/sema/internal/server/host"
 )
 
 const (

@@ -3,7 +3,7 @@ package localcluster
 import (
 	"testing"
 
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
 )
 
 func TestOpenWaitsUntilAllNodesAreReady(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
-	"github.com/semanode/sema/internal/nesting"
+	"github.com/semanode/sema/internal/core/nesting"
 	"github.com/semanode/sema/internal/testutil"
 )
 

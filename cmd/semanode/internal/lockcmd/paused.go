@@ -6,7 +6,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
-	"github.com/semanode/sema/internal/text/shellquote"
+	"github.com/semanode/sema/internal/lib/text/shellquote"
 )
 
 // isPause reports whether a name with this limit, which may be nil, is paused.

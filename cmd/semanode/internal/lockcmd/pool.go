@@ -14,7 +14,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cmd/semanode/internal/connect"
-	"github.com/semanode/sema/internal/text/shellquote"
+	"github.com/semanode/sema/internal/lib/text/shellquote"
 )
 
 // pool holds the members given with --one-of. It is nil for an ordinary lock.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
-	"github.com/semanode/sema/internal/text/escape"
+	"github.com/semanode/sema/internal/lib/text/escape"
 )
 
 // This file formats cutoffs, the names of a multi-lock, and reservations.

@@ -17,7 +17,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
-	"github.com/semanode/sema/internal/text/escape"
+	"github.com/semanode/sema/internal/lib/text/escape"
 )
 
 // The interval between progress messages doubles from the first value to the second.

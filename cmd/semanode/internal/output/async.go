@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/semanode/sema/internal/telemetry/asynclog"
+	"github.com/semanode/sema/internal/lib/telemetry/asynclog"
 )
 
 // flushTimeout is how long Flush waits for the last lines to be written.

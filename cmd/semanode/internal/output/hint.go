@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/semanode/sema/internal/text/suggest"
+	"github.com/semanode/sema/internal/lib/text/suggest"
 )
 
 // NearestName returns the name that is closest to a misspelled word, or "" if none is close.

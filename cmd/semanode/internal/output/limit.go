@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/text/escape"
+	"github.com/semanode/sema/internal/lib/text/escape"
 )
 
 // LimitState returns "paused", or a text such as "limited to 5".

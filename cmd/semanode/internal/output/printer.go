@@ -7,7 +7,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/semanode/sema/internal/text/escape"
+	"github.com/semanode/sema/internal/lib/text/escape"
 )
 
 // A Printer prints results as text or as one line of JSON. The JSON is stable: fields may be added but

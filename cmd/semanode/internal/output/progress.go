@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/semanode/sema/internal/telemetry/asynclog"
+	"github.com/semanode/sema/internal/lib/telemetry/asynclog"
 )
 
 // A Notifier writes progress messages without blocking. A direct write blocks while a pipe is full, or after Ctrl-S in

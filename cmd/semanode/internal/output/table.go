@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/semanode/sema/internal/text/escape"
+	"github.com/semanode/sema/internal/lib/text/escape"
 )
 
 // gap separates two columns.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/semanode/sema/internal/text/escape"
+	"github.com/semanode/sema/internal/lib/text/escape"
 )
 
 // OneLine returns the text of err on one line, even if it joins several errors.

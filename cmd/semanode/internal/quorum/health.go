@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/semanode/sema/internal/accessmode"
+	"github.com/semanode/sema/internal/core/accessmode"
 	"github.com/semanode/sema/internal/wire"
 )
 

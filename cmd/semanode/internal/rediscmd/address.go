@@ -9,8 +9,8 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/daemon"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
-	"github.com/semanode/sema/internal/network/hostport"
-	"github.com/semanode/sema/internal/text/secret"
+	"github.com/semanode/sema/internal/lib/network/hostport"
+	"github.com/semanode/sema/internal/lib/text/secret"
 )
 
 const (

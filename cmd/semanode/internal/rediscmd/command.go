@@ -21,9 +21,9 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
-	"github.com/semanode/sema/internal/host/tuning"
-	"github.com/semanode/sema/internal/identity"
+	"github.com/semanode/sema/internal/lib/system/tuning"
 	"github.com/semanode/sema/internal/redis"
+	"github.com/semanode/sema/internal/wire/identity"
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 

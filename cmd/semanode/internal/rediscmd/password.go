@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/internal/lib/text/textfile"
 	"github.com/semanode/sema/internal/redis"
-	"github.com/semanode/sema/internal/text/textfile"
 )
 
 // readPassword returns the password in a file, or "" if path is empty. An empty file is an error,

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"syscall"
 
-	"github.com/semanode/sema/internal/host/errno"
+	"github.com/semanode/sema/internal/lib/system/errno"
 )
 
 // socketMode is a flag value for the permissions of a Unix socket.

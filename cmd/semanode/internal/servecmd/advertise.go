@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/identity"
-	"github.com/semanode/sema/internal/network/hostport"
-	"github.com/semanode/sema/internal/text/shellquote"
+	"github.com/semanode/sema/internal/lib/network/hostport"
+	"github.com/semanode/sema/internal/lib/text/shellquote"
+	"github.com/semanode/sema/internal/wire/identity"
 )
 
 // advertise makes the node advertise an address that its certificate covers: the host name in

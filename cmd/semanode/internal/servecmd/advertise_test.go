@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/lib/network/pki"
 	"github.com/semanode/sema/internal/testutil/pkitest"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cmd/semanode/internal/localcluster"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
-	"github.com/semanode/sema/internal/host/osfile"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
+	"github.com/semanode/sema/internal/lib/system/osfile"
 )
 
 func NewDemo() *cobra.Command {

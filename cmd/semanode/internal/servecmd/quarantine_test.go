@@ -17,7 +17,7 @@ import (
 
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/cmd/semanode/internal/daemon"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/lib/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 

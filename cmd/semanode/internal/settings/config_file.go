@@ -12,8 +12,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/semanode/sema/cmd/semanode/internal/output"
-	"github.com/semanode/sema/internal/text/secret"
-	"github.com/semanode/sema/internal/text/textfile"
+	"github.com/semanode/sema/internal/lib/text/secret"
+	"github.com/semanode/sema/internal/lib/text/textfile"
 )
 
 // ConfigFlag is the name of the flag that selects a config file.

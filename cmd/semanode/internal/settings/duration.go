@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/semanode/sema/internal/text/days"
+	"github.com/semanode/sema/internal/lib/text/days"
 )
 
 // AcceptDays makes the duration flags of all commands accept days, and with them their variables and config keys.

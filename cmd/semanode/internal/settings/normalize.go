@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/semanode/sema/cmd/semanode/internal/output"
-	"github.com/semanode/sema/internal/network/hostport"
-	"github.com/semanode/sema/internal/text/secret"
-	"github.com/semanode/sema/internal/text/shelltext"
+	"github.com/semanode/sema/internal/lib/network/hostport"
+	"github.com/semanode/sema/internal/lib/text/secret"
+	"github.com/semanode/sema/internal/lib/text/shelltext"
 )
 
 // freeText lists the flags whose values are not normalized, because a quote can be part of a label, a lock's name or a command.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
-	"github.com/semanode/sema/internal/host/workdir"
-	"github.com/semanode/sema/internal/text/secret"
-	"github.com/semanode/sema/internal/text/shelltext"
+	"github.com/semanode/sema/internal/lib/system/workdir"
+	"github.com/semanode/sema/internal/lib/text/secret"
+	"github.com/semanode/sema/internal/lib/text/shelltext"
 )
 
 // NormalizeArgs rejects secrets among args, and normalizes in place each argument that the command's

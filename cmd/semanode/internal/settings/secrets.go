@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
-	"github.com/semanode/sema/internal/text/secret"
+	"github.com/semanode/sema/internal/lib/text/secret"
 )
 
 // All users of a machine can read command lines, and every client that may list locks sees their names.

@@ -20,8 +20,8 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
-	"github.com/semanode/sema/internal/text/secret"
-	"github.com/semanode/sema/internal/text/textfile"
+	"github.com/semanode/sema/internal/lib/text/secret"
+	"github.com/semanode/sema/internal/lib/text/textfile"
 )
 
 // Sources of a setting, besides variables and files.

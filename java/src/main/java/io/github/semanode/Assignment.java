@@ -12,7 +12,7 @@ import java.util.Set;
 /**
  * Assigns shards to workers.
  *
- * <p>The clients of all languages must agree on the result, and conformance/spread.json has their common test cases.
+ * <p>The clients of all languages must agree on the result, and tests/conformance/spread.json has their common test cases.
  * A client with another assignment must use another group name, or some shards would have no worker.
  */
 final class Assignment {

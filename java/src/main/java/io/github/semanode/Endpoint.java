@@ -10,7 +10,7 @@ import java.util.regex.Pattern;
 /**
  * The address of a node or of a load balancer.
  *
- * <p>The clients of all languages must parse it in the same way, and conformance/endpoints.json has their test cases.
+ * <p>The clients of all languages must parse it in the same way, and tests/conformance/endpoints.json has their test cases.
  *
  * @param host a name, or an IP address without brackets
  */

@@ -10,7 +10,7 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * Identifies a worker's process at the end of its member's owner. The rest of the owner cannot do that, because a
- * program may choose it. The clients of all languages share the format; see conformance/spread.json.
+ * program may choose it. The clients of all languages share the format; see tests/conformance/spread.json.
  *
  * @param host a checksum of the host name
  * @param nonce distinguishes the runs of a container, which all have the same PID

@@ -5,7 +5,7 @@ import java.util.List;
 
 /**
  * The names and owners of the locks that workers use. The clients of all languages must agree on them, and
- * conformance/spread.json has their common test cases.
+ * tests/conformance/spread.json has their common test cases.
  */
 final class SpreadNames {
     private static final int GROUP_HASH_BYTES = 8;

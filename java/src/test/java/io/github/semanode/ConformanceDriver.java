@@ -20,7 +20,7 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.logging.Logger;
 
-/** The driver for the suite in conformance/, whose README specifies the protocol. */
+/** The driver for the suite in tests/conformance/, whose README specifies the protocol. */
 final class ConformanceDriver {
     private static final List<String> FEATURES = List.of(
             "in-process",

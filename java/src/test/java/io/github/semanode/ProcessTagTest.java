@@ -68,6 +68,6 @@ class ProcessTagTest {
     }
 
     private static Cases cases() throws IOException {
-        return new Gson().fromJson(Files.readString(Path.of("../conformance/spread.json")), Cases.class);
+        return new Gson().fromJson(Files.readString(Path.of("../tests/conformance/spread.json")), Cases.class);
     }
 }

@@ -10,7 +10,7 @@ import org.junit.platform.launcher.core.LauncherFactory;
 import org.junit.platform.launcher.listeners.SummaryGeneratingListener;
 import org.junit.platform.launcher.listeners.TestExecutionSummary;
 
-/** Runs one test method for internal/mutation. The argument is CLASS#METHOD, and the last line is the result. */
+/** Runs one test method for tests/mutation. The argument is CLASS#METHOD, and the last line is the result. */
 final class RunMethod {
     private RunMethod() {}
 

@@ -47,7 +47,7 @@ class SettingsTest {
 
     @Test
     void readsEndpointsAsTheOtherClientsDo() throws Exception {
-        String json = Files.readString(Path.of("../conformance/endpoints.json"));
+        String json = Files.readString(Path.of("../tests/conformance/endpoints.json"));
         EndpointCases cases = new Gson().fromJson(json, EndpointCases.class);
         assertThat(cases.valid()).isNotEmpty().allSatisfy(valid -> {
             builder.endpoints(valid.text());

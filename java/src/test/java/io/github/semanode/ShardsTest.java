@@ -36,6 +36,6 @@ class ShardsTest {
     }
 
     private static Cases cases() throws IOException {
-        return new Gson().fromJson(Files.readString(Path.of("../conformance/spread.json")), Cases.class);
+        return new Gson().fromJson(Files.readString(Path.of("../tests/conformance/spread.json")), Cases.class);
     }
 }

@@ -1,8 +1,0 @@
-//go:build !linux
-
-package access
-
-import "github.com/semanode/sema/internal/host/workdir"
-
-// hasWriter returns false, because only Linux can detect an open writer.
-func hasWriter(workdir.File) bool { return false }

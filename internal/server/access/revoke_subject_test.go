@@ -1,0 +1,86 @@
+package access_test
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/semanode/sema/internal/server/access"
+	"github.com/semanode/sema/internal/testutil"
+)
+
+// The parts of a file with two subjects.
+const (
+	issuerURL         = "https://a.example"
+	oneIssuer         = "issuers:\n  - name: cloud\n    url: " + issuerURL + "\n    audience: sema\n    keys: " + issuerURL + "/keys\n"
+	apiSubject        = "    jwt:\n      - issuer: cloud\n        subject: ns:api\n"
+	apiIdentity       = "  - name: api\n" + apiSubject
+	webIdentity       = "  - {name: web, jwt: [{issuer: cloud, subject: \"ns:web\"}]}\n"
+	subjectIdentities = "identities:\n" + apiIdentity + webIdentity
+	subjectRules      = "rules:\n  - {who: [api, web], rights: [admin]}\n"
+	subjectFile       = oneIssuer + subjectIdentities + subjectRules
+)
+
+func revokedSubjects(p *access.Policy) string {
+	var names []string
+	for _, name := range []string{"api", "web"} {
+		if !p.HasSubject(issuerURL, "ns:"+name) {
+			names = append(names, name)
+		}
+	}
+	return strings.Join(names, " ")
+}
+
+func TestRejectedFileRevokesDeletedSubjects(t *testing.T) {
+	const otherIssuer = "issuers:\n  - {name: other, url: b, audience: sema, keys: \"https://b.example\"}\n"
+	for name, tc := range map[string]struct {
+		edits   []string // pairs of old and new text
+		revoked string
+	}{
+		"identity that a rule names":    {[]string{apiIdentity, ""}, "api"},
+		"jwt":                           {[]string{apiSubject, ""}, "api"},
+		"line of the subject":           {[]string{"        subject: ns:api\n", ""}, "api"},
+		"subject except for its key":    {[]string{"ns:api", ""}, "api"},
+		"subject except for its quotes": {[]string{"ns:web", ""}, "web"},
+		"subject moved to an issuer":    {[]string{"issuers:\n", otherIssuer, "{issuer: cloud", "{issuer: other", "[api,", "[typo,"}, "web"},
+		"subject replaced":              {[]string{"ns:web", "ns:new", "[api,", "[typo,"}, "web"},
+		"issuer renamed":                {[]string{"cloud", "renamed", "[api,", "[typo,"}, ""},
+		"issuer misspelled":             {[]string{"- issuer: cloud", "- issuer: clod"}, ""},
+		"issuer deleted":                {[]string{oneIssuer, ""}, ""},
+		"issuer without its url":        {[]string{"url: " + issuerURL, "url:"}, ""},
+		"all values of a template":      {[]string{"ns:api", "", "ns:web", ""}, ""},
+		"deletion and a typo":           {[]string{apiIdentity, "", "audience", "audienc"}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				file := filepath.Join(t.TempDir(), "access.yaml")
+				write(t, file, subjectFile)
+				c, _ := open(t, file, time.Hour)
+				write(t, file, strings.NewReplacer(tc.edits...).Replace(subjectFile))
+				if c.Reload() == nil {
+					t.Fatal("the file was accepted")
+				}
+				if got := revokedSubjects(c.Policy()); got != tc.revoked {
+					t.Errorf("revoked %q, want %q", got, tc.revoked)
+				}
+				if c.Policy().HasSubject(issuerURL, "ns:new") {
+					t.Error("a subject of the rejected file is accepted")
+				}
+			})
+		})
+	}
+}
+
+func TestTypoOrTruncationRevokesNoSubject(t *testing.T) {
+	testutil.Slow(t)
+	for _, text := range []string{subjectFile, subjectIdentities + subjectRules + oneIssuer, subjectRules + oneIssuer + subjectIdentities} {
+		policy := parse(t, text)
+		for _, damaged := range damagedCopies(text) {
+			if got := revokedSubjects(access.AfterRejection(policy, damaged)); got != "" {
+				t.Errorf("%s is locked out by:\n%s", got, damaged)
+			}
+		}
+	}
+}
