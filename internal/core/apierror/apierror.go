@@ -1,4 +1,4 @@
-// Package apierror maps errors to the sentinel errors that package sema documents. Callers rely on
+// Package apierror defines the sentinel errors that package sema documents, and maps other errors to them. Callers rely on
 // every error from a client matching one of them with errors.Is, regardless of its text.
 package apierror
 
@@ -8,20 +8,6 @@ import (
 	"fmt"
 	"slices"
 )
-
-// documented is set once, when package sema is initialized.
-var documented []error
-
-// Register sets the documented errors. Package sema calls it, because importing sema here would create
-// a cycle.
-func Register(errs ...error) { documented = errs }
-
-// responses is set once, when package sema is initialized.
-var responses []error
-
-// RegisterResponses sets the errors that are final responses, from which callers infer the state of a lock or an
-// attempt.
-func RegisterResponses(errs ...error) { responses = errs }
 
 // All returns the documented errors.
 func All() []error { return slices.Clone(documented) }

@@ -6,6 +6,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"strings"
 	"testing"
 
@@ -13,7 +14,8 @@ import (
 	"github.com/semanode/sema/internal/core/apierror"
 )
 
-// Every error that package sema exports is registered here, and has the comment to which docs/clients/go.md refers.
+// Every error that package sema exports is the one of the same name here, and has the comment to which
+// docs/clients/go.md refers.
 func TestExportedErrorsAreDocumented(t *testing.T) {
 	file, err := parser.ParseFile(token.NewFileSet(), "../../../errors.go", nil, parser.ParseComments)
 	if err != nil {
@@ -28,12 +30,15 @@ func TestExportedErrorsAreDocumented(t *testing.T) {
 				if !strings.HasPrefix(value.Doc.Text(), name+" ") {
 					t.Errorf("sema.%s has no comment", name)
 				}
+				if got, want := types.ExprString(value.Values[0]), "apierror."+name; got != want {
+					t.Errorf("sema.%s is %s, want %s", name, got, want)
+				}
 				exported = append(exported, name)
 			}
 		}
 	}
 	if got := len(apierror.All()); got != len(exported) {
-		t.Errorf("%d errors are registered, but %d are exported: %v", got, len(exported), exported)
+		t.Errorf("%d errors are listed, but %d are exported: %v", got, len(exported), exported)
 	}
 }
 
