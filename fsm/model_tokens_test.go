@@ -27,8 +27,9 @@ func (m *model) raiseTokens(s fsm.Stamp) {
 
 // nextToken advances the last token for a grant.
 func (m *model) nextToken() {
-	if f := &m.floor; f.clockTokens && f.level >= fsm.LevelFloor {
-		now := m.wall(m.clock).UnixMicro()
+	now := m.wall(m.clock).UnixMicro()
+	hasTime := now > 0 // false until an entry is appended in the term of its stamp
+	if f := &m.floor; hasTime && f.clockTokens && f.level >= fsm.LevelFloor {
 		if f.token == 0 {
 			f.token = int64(m.token)
 			f.at = min(f.token, now)
