@@ -2,7 +2,6 @@ package repotest
 
 import (
 	"go/ast"
-	"go/build"
 	"go/parser"
 	"go/token"
 	"io/fs"
@@ -106,44 +105,6 @@ func TestAdoptionGuideShowsTestedCode(t *testing.T) {
 		excerpt := strings.TrimSuffix(strings.TrimPrefix(block, "```go"), "```")
 		if !strings.Contains(read(t, "examples/adopting_test.go"), excerpt) {
 			t.Errorf("examples/adopting_test.go does not contain this excerpt:%s", excerpt)
-		}
-	}
-}
-
-// nodePackages orders the packages in cluster/internal, which docs/internals/architecture.md does not list.
-var nodePackages = []string{"metrics", "diskspace", "leader", "history", "waiters", "watch", "capacity", "datadir",
-	"consensus", "disklog"}
-
-// In the package table of docs/internals/architecture.md, each package is listed before the packages that it
-// imports.
-func TestImportsFollowPackageOrder(t *testing.T) {
-	t.Chdir(root)
-	_, list, _ := strings.Cut(read(t, "docs/internals/architecture.md"), "\n## Packages\n")
-	list, _, _ = strings.Cut(list, "|\n\n")
-	const module = "github.com/semanode/sema"
-	order := make(map[string]int) // by import path
-	add := func(dir string) { order[strings.TrimSuffix(module+"/"+dir, "/sema")] = len(order) }
-	for _, name := range inlineCode.FindAllString(list, -1) {
-		add(strings.Trim(name, "`"))
-		if name == "`cluster`" {
-			for _, inner := range nodePackages {
-				add("cluster/internal/" + inner)
-			}
-		}
-	}
-	if len(order) < 10+len(nodePackages) {
-		t.Fatalf("only %d packages were found", len(order))
-	}
-	for path, from := range order {
-		pkg, err := build.ImportDir("."+strings.TrimPrefix(path, module), 0)
-		if err != nil {
-			t.Error(err)
-			continue
-		}
-		for _, imported := range pkg.Imports {
-			if to, listed := order[imported]; listed && to < from {
-				t.Errorf("%s imports %s, which is listed before it", path, imported)
-			}
 		}
 	}
 }

@@ -1,6 +1,5 @@
-// Package access is not meant for applications, and can change in any release. It implements authentication, authorization
-// and quotas: it reads the access file, identifies callers by client certificate, access token or JWT, and checks
-// their permissions and limits.
+// Package access implements authentication, authorization and quotas. It reads the access file, identifies callers by
+// client certificate, access token or JWT, and checks their permissions and limits.
 //
 // # The access file
 //

@@ -1,8 +1,5 @@
-// Package backup is not meant for applications, apart from the [Summary] that package cluster returns. All other names can
-// change in any release.
-//
-// The package reads and writes backup files. The reader treats its input as untrusted, because a file may be corrupt or
-// malicious.
+// Package backup reads and writes backup files. The reader treats its input as untrusted, because a file may be corrupt or
+// malicious. Package cluster exports [Summary], so its fields are part of the public API.
 //
 // A backup file wraps a snapshot of package fsm. See docs/operating/backup.md for the procedures. Use
 // [client.Client.Save] to back up a running cluster, [cluster.SaveDirectory] to back up a stopped
