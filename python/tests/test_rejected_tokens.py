@@ -8,7 +8,7 @@ from typing import Any
 from unittest import mock
 
 import pytest
-from virtual import FakeNode, connected, in_virtual_time, success
+from virtual import NEVER, FakeNode, connected, in_virtual_time, success
 
 import semanode
 from semanode._backend import Attempt, Request
@@ -82,6 +82,14 @@ async def test_new_acquire_outlasts_one_rejecting_node_during_an_election(wait: 
     electing = FakeNode(lambda *_: next(replies), leader="other")
     async with connected(rejecting("UNAUTHENTICATED"), electing) as backend:
         await backend.acquire(REQUEST, Attempt("c", 1, 1), wait)
+
+
+@in_virtual_time
+async def test_frozen_node_does_not_hide_a_rejection() -> None:
+    frozen = FakeNode(lambda *_: (NEVER, 200, {}), leader="other")
+    async with connected(rejecting("UNAUTHENTICATED"), frozen) as backend:
+        with pytest.raises(semanode.Unauthenticated):
+            await backend.get("a", 0)
 
 
 @calls
