@@ -5,7 +5,7 @@ from __future__ import annotations  # some of their types are not imported at ru
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
-from semanode import _jwt
+from semanode import _access_token
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -17,8 +17,8 @@ class SemaError(Exception):
     """The base class of all errors of this package."""
 
     def __init__(self, message: str, *, name: str = "", nodes: Sequence[str] = ()) -> None:
-        super().__init__(_jwt.hide(str(message)))
-        self.name = _jwt.hide(name)
+        super().__init__(_access_token.hide(str(message)))
+        self.name = _access_token.hide(name) if name else name
         """The name of the lock, or "" if the error does not concern one."""
         self.nodes = tuple(nodes)
         """The nodes that the client tried, each with the reason why it failed."""

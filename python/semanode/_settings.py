@@ -5,7 +5,7 @@ import os
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from semanode import _credentials, _endpoint, _jwt
+from semanode import _access_token, _credentials, _endpoint
 from semanode._credentials import Path
 from semanode._endpoint import Endpoint
 from semanode._errors import InvalidRequest
@@ -40,7 +40,7 @@ def read(
     given = endpoints or _variable("SEMANODE_ENDPOINTS") or "127.0.0.1"
     if isinstance(given, str):
         given = [_unquote(part) for part in _unquote(given).replace(",", " ").split()]
-    _reject_jwt("an endpoint", given)
+    _reject_token("an endpoint", given)
     parsed = tuple(dict.fromkeys(map(_endpoint.parse, given)))
     if not parsed:
         raise InvalidRequest("no endpoint was given: pass the address of at least one node")
@@ -51,7 +51,7 @@ def read(
         ca = ca or _variable("SEMANODE_TLS_CA")
         cert = cert or _variable("SEMANODE_TLS_CERT")
         key = key or _variable("SEMANODE_TLS_KEY")
-    _reject_jwt("a TLS setting", [ca, cert, key, server_name])
+    _reject_token("a TLS setting", [ca, cert, key, server_name])
     has_tls_files = ca or cert or key
     if plaintext and has_tls_files:
         raise InvalidRequest("ca, cert and key have no effect because all endpoints begin with http://: use https://")
@@ -72,10 +72,10 @@ def read(
     return Settings(parsed, _path(ca), _path(cert), _path(key), server_name, token, _path(token_file))
 
 
-def _reject_jwt(setting: str, values: Sequence[object]) -> None:
-    """Raise if a setting that reaches messages or a DNS server contains a JWT."""
-    if any(_jwt.IN_TEXT.search(str(value)) for value in values):
-        raise InvalidRequest(f"{setting} contains a JWT: pass it as token, or the path of its file as token_file")
+def _reject_token(setting: str, values: Sequence[object]) -> None:
+    """Raise if a setting that reaches messages or a DNS server contains an access token."""
+    if any(_access_token.occurs_in(str(value)) for value in values):
+        raise InvalidRequest(f"{setting} contains an access token: pass it as token, or its path as token_file")
 
 
 def _variable(name: str) -> str | None:

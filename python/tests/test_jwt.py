@@ -40,9 +40,18 @@ def test_invalid_jwt_is_rejected(token: str) -> None:
 @pytest.mark.parametrize("setting", ["endpoints", "ca", "cert", "token_file"])
 def test_jwt_in_another_setting_is_rejected_and_hidden(setting: str) -> None:
     settings: dict[str, Any] = {setting: JWT}
-    with pytest.raises(InvalidRequest, match=r"contains a JWT|cannot read the token file") as raised:
+    with pytest.raises(InvalidRequest, match=r"contains an access token|cannot read the token file") as raised:
         Client(**settings)
     assert "eyJ" not in str(raised.value)
+
+
+def test_error_hides_a_static_token_but_no_ordinary_name() -> None:
+    token = "sema_" + "Ab3-" * 12
+    raised = InvalidRequest(f"invalid name {token}", name=f"jobs/{token}")
+    assert "Ab3" not in f"{raised} {raised!r} {vars(raised)}"
+    assert InvalidRequest("invalid", name=token.lower()).name == token.lower()
+    with pytest.raises(InvalidRequest, match="an endpoint contains an access token"):
+        Client(token)
 
 
 def test_error_hides_a_jwt_in_the_name_of_a_lock() -> None:

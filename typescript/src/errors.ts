@@ -1,4 +1,4 @@
-import { hideJwts } from "./jwt.js";
+import { hideAccessTokens } from "./access-token.js";
 import type { CutoffReason, Deadlock, Holder } from "./types.js";
 
 /** The base class of all errors of this package. */
@@ -7,9 +7,9 @@ export class SemaError extends Error {
   declare readonly lockName?: string;
 
   constructor(message: string, details: object = {}) {
-    super(hideJwts(String(message ?? "")));
+    super(hideAccessTokens(String(message ?? "")));
     Object.assign(this, details);
-    if (typeof this.lockName === "string") this.lockName = hideJwts(this.lockName);
+    if (typeof this.lockName === "string") this.lockName = hideAccessTokens(this.lockName);
   }
 
   /** Returns the error for `JSON.stringify`, with tokens as strings. */

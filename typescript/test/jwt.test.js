@@ -23,7 +23,7 @@ test("a signed JWT of at most 8 KiB is an access token", () => {
 
 test("a JWT in another setting is rejected and hidden", () => {
   for (const setting of ["endpoints", "ca", "cert", "serverName"]) {
-    assert.throws(() => new Client({ [setting]: JWT }), hiding(/contains a JWT/), setting);
+    assert.throws(() => new Client({ [setting]: JWT }), hiding(/contains an access token/), setting);
   }
   assert.throws(() => new Client({ tokenFile: JWT }), hiding(/cannot read the token file/));
 });
@@ -48,6 +48,22 @@ test("a rejection by all reachable nodes is final", async (t) => {
   const client = node.client({ endpoints: [node.endpoint, stopped.endpoint], token: JWT });
   await assert.rejects(client.withLock("a", work), UnauthenticatedError);
   assert.equal(node.bodies("acquire").length, 4);
+});
+
+test("a node that never responds does not hide a rejection", async (t) => {
+  const node = await mockNode(t, { get: reject });
+  const drop = (_, { request }) => new Promise(() => request.socket.destroy());
+  const silent = await mockNode(t, { get: drop });
+  const client = node.client({ endpoints: [node.endpoint, silent.endpoint], token: JWT });
+  await assert.rejects(client.get("a"), UnauthenticatedError);
+});
+
+test("an error hides a static token, but no ordinary name", async (t) => {
+  const token = `sema_${"Ab3-".repeat(12)}`;
+  const node = await mockNode(t, { acquire: () => failure(400, "INVALID") });
+  await assert.rejects(node.client().withLock(`jobs/${token}`, work), (error) => !inspect(error).includes("Ab3"));
+  await assert.rejects(node.client().withLock(token.toLowerCase(), work), { lockName: token.toLowerCase() });
+  assert.throws(() => new Client({ endpoints: token }), /an endpoint contains an access token/);
 });
 
 test("a new acquire reaches the last of five nodes", async (t) => {
