@@ -71,12 +71,11 @@ final class JpaTransactionFence extends TransactionFence {
             throw new IllegalTransactionStateException("@Locked cannot check its token in a transaction that has"
                     + " completed: add @Transactional(propagation = REQUIRES_NEW), or set fence = false");
         }
-        boolean isInsideFencedMethod = Locks.fenced().size() > locks.size();
         boolean followsFencedMethod =
                 !transaction.isNewTransaction() && fencedConnection().hasCheckedTransaction();
         session.setCacheRetrieveMode(CacheRetrieveMode.BYPASS);
         use(FencedConnection::checkTokens);
-        if (isInsideFencedMethod || followsFencedMethod) {
+        if (isInsideFencedMethod(locks) || followsFencedMethod) {
             session.flush(); // the pending changes were made after a token check
         }
         if (hasEntities(session)) {
@@ -91,15 +90,26 @@ final class JpaTransactionFence extends TransactionFence {
         boolean isSeparate = !TransactionSynchronizationManager.isActualTransactionActive()
                 && TransactionSynchronizationManager.getResource(factory()) instanceof EntityManagerHolder holder
                 && holder.isSynchronizedWithTransaction();
-        if (isSeparate && hasEntities(session())) {
-            session().inTransaction(_ -> refresh(session(), locks));
+        if (!isSeparate || !hasEntities(session())) {
+            return;
         }
+        Session session = session();
+        session.inTransaction(_ -> {
+            if (isInsideFencedMethod(locks)) {
+                session.flush(); // the pending changes were made after a token check
+            }
+            refresh(session, locks);
+        });
     }
 
     @Override
     void begin(TransactionExecution transaction) {
         session().setCacheRetrieveMode(CacheRetrieveMode.BYPASS);
         super.begin(transaction);
+    }
+
+    private static boolean isInsideFencedMethod(List<HeldLock> locks) {
+        return Locks.fenced().size() > locks.size();
     }
 
     private static boolean hasEntities(Session session) {
@@ -109,7 +119,8 @@ final class JpaTransactionFence extends TransactionFence {
     private static void refresh(Session session, List<HeldLock> locks) {
         if (session.isDirty()) {
             throw new IllegalTransactionStateException("@Locked found entities that were changed without a lock, and"
-                    + " may be stale: change them in the locked method, or flush them first if no lock protects them");
+                    + " may be stale: change them in the locked method, or flush them first if no lock protects them;"
+                    + " a JSON or converted field also counts as changed if its class does not implement equals");
         }
         locks.forEach(lock -> CheckedTransaction.runUnchecked(() -> JpaFence.advance(session, lock.hold())));
     }

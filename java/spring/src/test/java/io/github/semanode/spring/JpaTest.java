@@ -87,6 +87,20 @@ class JpaTest {
     }
 
     @Test
+    void innerMethodKeepsTheChangesOfAnOuterOneWithoutATransaction() {
+        EntityManager entityManager = app.context.getBean(EntityManager.class);
+        app.methods.around(
+                1,
+                () -> app.transaction(Propagation.NOT_SUPPORTED, () -> {
+                    Account account = entityManager.find(Account.class, 1L);
+                    account.balance++;
+                    app.methods.inTransaction(2, () -> find(2).balance++);
+                    accounts.save(account);
+                }));
+        assertThat(app.database.total()).isEqualTo(2);
+    }
+
+    @Test
     void savesAChangeThatWasMadeBetweenTransactions() {
         inView(() -> app.methods.around(1, () -> {
             Account account = find(1);
