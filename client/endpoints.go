@@ -1,7 +1,6 @@
 package client
 
 import (
-	"context"
 	"crypto/tls"
 	"fmt"
 	"slices"
@@ -70,14 +69,4 @@ func (c Config) transportCredentials() credentials.TransportCredentials {
 		return credentials.NewTLS(&tls.Config{MinVersion: tls.VersionTLS12}) // with the system's CAs
 	}
 	return insecure.NewCredentials()
-}
-
-// requireEncryption is a [credentials.PerRPCCredentials] without content. It makes gRPC reject plaintext even if
-// [Config.DialOptions] replace the transport credentials.
-type requireEncryption struct{}
-
-func (requireEncryption) RequireTransportSecurity() bool { return true }
-
-func (requireEncryption) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
-	return nil, nil
 }

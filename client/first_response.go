@@ -3,14 +3,12 @@ package client
 import (
 	"cmp"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema/internal/lib/text/secret"
@@ -24,8 +22,8 @@ const noResponseAfter = 2500 * time.Millisecond
 // or missing TLS settings would otherwise look like a hang.
 type firstResponse struct {
 	nodes   *nodes
-	log     hclog.Logger // if nil, the warning goes to the default logger of slog
-	settled atomic.Bool  // no warning is needed any more; set with mu held
+	report  func(causes string) // see Config.WarnNoResponse
+	settled atomic.Bool         // no warning is needed any more; set with mu held
 	pending sync.WaitGroup
 
 	mu       sync.Mutex
@@ -38,8 +36,8 @@ type failedTry struct {
 	rejected bool // the address accepted a connection, and the request failed with more than a timeout
 }
 
-func newFirstResponse(nodes *nodes, log hclog.Logger) *firstResponse {
-	f := &firstResponse{nodes: nodes, log: log, failures: map[string]failedTry{}}
+func newFirstResponse(nodes *nodes, report func(causes string)) *firstResponse {
+	f := &firstResponse{nodes: nodes, report: report, failures: map[string]failedTry{}}
 	f.settled.Store(nodes.local)
 	return f
 }
@@ -99,17 +97,10 @@ func (f *firstResponse) close() {
 }
 
 func (f *firstResponse) warn() {
-	const message = "no response from any node"
 	causes := f.causes()
 	f.settle()
-	if len(causes) == 0 {
-		return
-	}
-	err := &noResponseError{secret.Hide(strings.Join(causes, ", "))}
-	if f.log == nil {
-		slog.Warn("sema: "+message, "error", err)
-	} else {
-		f.log.Warn(message, "error", err)
+	if len(causes) > 0 {
+		f.report(secret.Hide(strings.Join(causes, ", ")))
 	}
 }
 
@@ -138,17 +129,3 @@ func (f *firstResponse) causes() (causes []string) {
 	}
 	return causes
 }
-
-// noResponseError lists the endpoints with the causes of their failures.
-type noResponseError struct{ causes string }
-
-// flagsToVariables replaces the flags in a hint with the variables that [FromEnv] reads.
-var flagsToVariables = strings.NewReplacer("--endpoints", envEndpoints, "--tls-ca", envCA, "--tls-cert", envCert,
-	"--tls-key", envKey, "--tls-server-name", envServerName)
-
-func (e *noResponseError) Error() string {
-	return flagsToVariables.Replace(e.causes) + "; without FromEnv, check Config.Endpoints and Config.Credentials instead"
-}
-
-// WithFlags is like Error, but names the flags of semanode.
-func (e *noResponseError) WithFlags() string { return e.causes }

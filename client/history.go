@@ -4,9 +4,7 @@ import (
 	"context"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/client/rpcclient"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 // History returns one page of the past and present locks that match q, among those that the caller may read. To read
@@ -38,20 +36,4 @@ func (c *Client) Deadlocks(ctx context.Context, prefix string) ([]sema.Deadlock,
 		return nil, err
 	}
 	return c.caller.Deadlocks(ctx, req)
-}
-
-func (c *caller) History(ctx context.Context, req wire.HistoryRequest) (sema.History, error) {
-	resp, _, err := callService(ctx, c, readCall, wire.HistoryRequestToWire(req), rpcclient.Services.History)
-	return wire.HistoryFromWire(resp), err
-}
-
-func (c *caller) Rank(ctx context.Context, req wire.RankRequest) (sema.Ranking, error) {
-	resp, _, err := callService(ctx, c, readCall, wire.RankRequestToWire(req), rpcclient.Services.Rank)
-	return wire.RankingFromWire(resp), err
-}
-
-func (c *caller) Deadlocks(ctx context.Context, req wire.DeadlocksRequest) ([]sema.Deadlock, error) {
-	m := &semav1.DeadlocksRequest{Prefix: req.Prefix, Within: req.Within}
-	resp, _, err := callService(ctx, c, readCall, m, rpcclient.Services.Deadlocks)
-	return wire.DeadlocksFromWire(resp.GetDeadlocks()), err
 }

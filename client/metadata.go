@@ -56,3 +56,13 @@ func streamWithoutCallerToken(ctx context.Context, desc *grpc.StreamDesc, conn *
 	open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	return open(withoutCallerToken(ctx), desc, conn, method, opts...)
 }
+
+// requireEncryption is a [credentials.PerRPCCredentials] without content. It makes gRPC reject plaintext even if
+// [callerConfig.DialOptions] replace the transport credentials.
+type requireEncryption struct{}
+
+func (requireEncryption) RequireTransportSecurity() bool { return true }
+
+func (requireEncryption) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	return nil, nil
+}

@@ -6,12 +6,14 @@ import (
 	"slices"
 	"testing"
 
+	"google.golang.org/grpc/credentials/insecure"
+
 	"github.com/semanode/sema"
 )
 
 func newTestNodes(t *testing.T, endpoints ...string) *nodes {
 	t.Helper()
-	ns, err := newNodes(Config{Endpoints: endpoints})
+	ns, err := newNodes(callerConfig{Addresses: endpoints, Credentials: insecure.NewCredentials()})
 	if err != nil {
 		t.Fatal(err)
 	}

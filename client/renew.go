@@ -10,15 +10,12 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/client/retry"
 	"github.com/semanode/sema/internal/core/lease"
 	"github.com/semanode/sema/internal/lib/failpoint"
 	"github.com/semanode/sema/internal/lib/system/boottime"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/internal/wire/semav1"
 )
 
 const (
@@ -118,7 +115,7 @@ func (k *keepAlive) renew(ctx context.Context, locks []*renewal) (again []*renew
 		r.startedAt = began
 	}
 	// A request should take so little time that a lock which becomes due meanwhile can wait for the next one.
-	target := min(k.shortest/2, k.caller.tryTimeout/2, k.slack/3)
+	target := min(k.shortest/2, k.tryTimeout/2, k.slack/3)
 	k.mu.Unlock()
 	resp, err := k.send(ctx, locks, began, target)
 	k.mu.Lock()
@@ -214,7 +211,7 @@ type renewalResponse struct {
 func (k *keepAlive) send(ctx context.Context, locks []*renewal, began boottime.Time, target time.Duration) (first renewalResponse, err error) {
 	var once sync.Once
 	limit := len(locks)
-	err = k.caller.hedge(ctx, semav1.Sema_TouchAll_FullMethodName, func() (rpcFunc, time.Duration) {
+	err = k.caller.Renew(ctx, func() (renewalTry, bool) {
 		try := renewalResponse{sent: boottime.Now()}
 		req := wire.TouchAllRequest{Attempt: k.session.Ack()}
 		switchTime := retry.TryTimeout
@@ -230,35 +227,21 @@ func (k *keepAlive) send(ctx context.Context, locks []*renewal, began boottime.T
 			}
 		}
 		if len(try.locks) == 0 {
-			return nil, 0
+			return renewalTry{}, false
 		}
 		if len(try.locks) > minBatch && !failpoint.On(failpoint.WholeRenewal) {
 			switchTime = max(switchTime, 2*target)
 			limit = minBatch
 		}
-		return func(ctx context.Context, sc semav1.SemaClient, opts ...grpc.CallOption) error {
-			resp, err := touchAll(sc, ctx, wire.TouchAllToWire(req), opts...)
-			if err != nil {
-				return err
-			}
-			try.outcomes = wire.OutcomesFromWire(resp)
-			if allDenied(try.outcomes) {
-				return sema.ErrDenied // another node may accept them
-			}
-			once.Do(func() { first = try })
-			return nil
-		}, switchTime
+		accept := func(outcomes []wire.TouchOutcome) {
+			once.Do(func() {
+				first = try
+				first.outcomes = outcomes
+			})
+		}
+		return renewalTry{Request: req, SwitchTime: switchTime, Accept: accept}, true
 	})
 	return first, err
-}
-
-func allDenied(outcomes []wire.TouchOutcome) bool {
-	for _, outcome := range outcomes {
-		if !errors.Is(outcome.Err, sema.ErrDenied) {
-			return false
-		}
-	}
-	return true
 }
 
 // resize adjusts the batch limit after a request completed n locks. It scales n to the target

@@ -47,10 +47,10 @@ type address struct{ endpoint, addr string }
 
 // newResolver returns a resolver that calls onResolved with the addresses to use in addition to the
 // names. It returns nil if all endpoints are IP addresses.
-func newResolver(cfg Config, onResolved func([]address)) *nameResolver {
+func newResolver(cfg callerConfig, onResolved func([]address)) *nameResolver {
 	n := &nameResolver{lookup: cfg.LookupHost, onResolved: onResolved,
 		known: map[string][]netip.Addr{}, pending: map[string]chan []netip.Addr{}}
-	for _, endpoint := range cfg.addresses() {
+	for _, endpoint := range cfg.Addresses {
 		host, _, _ := net.SplitHostPort(endpoint) // already validated
 		if _, err := netip.ParseAddr(host); err != nil {
 			n.known[endpoint] = nil

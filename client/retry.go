@@ -26,12 +26,13 @@ const maxHops = 3
 type retryState struct {
 	*caller
 	kind         kind
+	isSurvey     bool // the call requests the status from all endpoints
 	maybeApplied bool // an earlier try may have been applied, but its response was lost
 	hops         int  // redirects followed since the last backoff
 	backoff      retry.Backoff
 	failingSince time.Time // the first backoff; zero before it
 	tried        []*node   // nodes that failed in the current round through the endpoints
-	lastErrors   []EndpointError
+	lastErrors   []endpointError
 	rejected     accessRejections
 
 	rejections  int       // consecutive rejections by an intermediary; see countRejection
@@ -129,7 +130,7 @@ func (t *retryState) giveUpError(err error) error {
 		return &sema.OutcomeUnknownError{Cause: err}
 	}
 	if !apierror.Documented(err) {
-		return &NoLeaderError{Endpoints: t.lastErrors, Cause: err}
+		return t.noLeader(err)
 	}
 	return err
 }
@@ -179,10 +180,10 @@ func (t *retryState) hangPenalty(ctx context.Context, err error, sent bool) time
 // record stores a node's latest error for the call's final error. An error that follows the expiry of
 // ctx does not replace an earlier, more informative one.
 func (t *retryState) record(ctx context.Context, addr string, err error) {
-	i := slices.IndexFunc(t.lastErrors, func(e EndpointError) bool { return e.Endpoint == addr })
+	i := slices.IndexFunc(t.lastErrors, func(e endpointError) bool { return e.Endpoint == addr })
 	switch {
 	case i < 0:
-		t.lastErrors = append(t.lastErrors, EndpointError{Endpoint: addr, Err: err})
+		t.lastErrors = append(t.lastErrors, endpointError{Endpoint: addr, Err: err})
 	case !expired(ctx):
 		t.lastErrors[i].Err = err
 	}
@@ -236,7 +237,19 @@ func (t *retryState) finalError(cause error) error {
 	case errors.Is(cause, sema.ErrClosed):
 		return cause
 	}
-	return &NoLeaderError{Endpoints: t.lastErrors, Cause: cause}
+	return t.noLeader(cause)
+}
+
+// noLeader returns the error for a call that got no response and changed nothing.
+func (t *retryState) noLeader(cause error) error {
+	if t.isSurvey {
+		cause = apierror.WithKind(errNoStatus, cause)
+	}
+	err := &noLeaderError{Endpoints: t.lastErrors, Cause: cause}
+	if t.convertNoLeader == nil {
+		return err
+	}
+	return t.convertNoLeader(err)
 }
 
 // retryAction is the next step after a failed try.

@@ -2,11 +2,9 @@ package client
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/client/rpcclient"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -28,18 +26,6 @@ func (c *Client) Revoke(ctx context.Context, name string, token uint64, grace ti
 		return sema.Info{}, err
 	}
 	return c.caller.Revoke(ctx, req)
-}
-
-// Revoke treats "not held" and "not found" as success if an earlier try may have been applied, because
-// the holder has then most likely released the lock in response to it.
-func (c *caller) Revoke(ctx context.Context, req wire.RevokeRequest) (sema.Info, error) {
-	resp, maybeApplied, err := callService(ctx, c, writeCall, wire.RevokeToWire(req), rpcclient.Services.Revoke)
-	if maybeApplied && (errors.Is(err, sema.ErrNotHeld) || errors.Is(err, sema.ErrNotFound)) {
-		info := sema.Info{Status: sema.OwnedBySomeoneElse, Name: req.Name, Token: req.Token}
-		info.SetCutoff(sema.Cutoff{Reason: sema.Revoked})
-		return info, nil
-	}
-	return wire.InfoFromWire(resp.GetInfo()), err
 }
 
 // AwaitEnd waits until the lock with the given token has been released or reclaimed. Other clients may

@@ -40,7 +40,7 @@ type runner struct {
 // log even if the Client has no logger.
 func (c *Client) workLogger() hclog.Logger {
 	if c.hasLogger {
-		return c.caller.log
+		return c.log
 	}
 	return semaslog.New(slog.Default())
 }

@@ -36,9 +36,6 @@ func (c *caller) Status(ctx context.Context, req wire.StatusRequest) (sema.Clust
 	if span != nil {
 		wire.EndCall(span, err)
 	}
-	if failed, ok := errors.AsType[*NoLeaderError](err); ok {
-		failed.Cause = apierror.WithKind(errNoStatus, failed.Cause)
-	}
 	if err != nil {
 		return sema.ClusterStatus{}, err
 	}
@@ -66,7 +63,9 @@ func (v view) failed() bool { return v.err != nil }
 
 // awaitViews queries all endpoints until at least one responds. It does not retry a failed TLS handshake.
 func (c *caller) awaitViews(ctx context.Context) ([]view, error) {
-	for t := c.newRetryState(readCall); ; t.backOff(ctx) {
+	t := c.newRetryState(readCall)
+	t.isSurvey = true
+	for ; ; t.backOff(ctx) {
 		views := c.survey(ctx, c.survey(ctx, nil)) // the first pass may discover further addresses of a host name
 		if len(views) == 0 {
 			return nil, sema.ErrClosed
@@ -193,7 +192,7 @@ func (v view) disagreements(st sema.ClusterStatus) (texts []string) {
 	case v.failed() && strings.Contains(errno.Normalize(v.err.Error()), "connection refused"): // without the advice for new users
 		return []string{"cannot query " + v.node.addr + " (connection refused)"}
 	case v.failed():
-		return []string{"cannot query " + EndpointError{v.node.addr, v.err}.Error()}
+		return []string{"cannot query " + endpointError{v.node.addr, v.err}.Error()}
 	case v.ClusterID == "":
 		texts = []string{who + " belongs to no cluster: it has lost its disk, or waits for a new cluster to form"}
 	case v.ClusterID != st.ClusterID:

@@ -140,7 +140,7 @@ func (l *Lock) tryToFinish(ctx context.Context) (done bool, err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, l.info.Timeout)
 	defer cancel()
-	released, maybeApplied, err := l.client.caller.release(ctx, wire.ReleaseRequest{Name: l.Name(), Token: l.Token()})
+	released, maybeApplied, err := l.client.caller.ReleaseRaw(ctx, wire.ReleaseRequest{Name: l.Name(), Token: l.Token()})
 	switch {
 	case err != nil && !errors.Is(err, sema.ErrNotHeld):
 		l.releaseUnknown = l.releaseUnknown || errors.Is(err, sema.ErrOutcomeUnknown)

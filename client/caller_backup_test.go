@@ -8,10 +8,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/client/retry"
 	"github.com/semanode/sema/internal/client/rpcclient"
 )
 
@@ -81,7 +83,8 @@ func TestBackupIdleTimeoutExcludesWriter(t *testing.T) {
 // An interrupted backup fails with a documented error.
 func TestInterruptedBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := NewLocal(backupSender{chunks: 3, each: time.Second, hangs: 2}, nil)
+		cfg := callerConfig{TryTimeout: retry.TryTimeout, BackoffBase: 25 * time.Millisecond, BackoffMax: time.Second, Logger: hclog.NewNullLogger()}
+		c := newLocalCaller(cfg, backupSender{chunks: 3, each: time.Second, hangs: 2})
 		defer c.Close()
 		if err := c.Save(t.Context(), sema.SaveRequest{}, io.Discard); !errors.Is(err, sema.ErrNoLeader) || !errors.Is(err, errSaveStalled) {
 			t.Errorf("stalled node: got %v", err)
