@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/client/caller"
 	"github.com/semanode/sema/internal/client/retry"
 	"github.com/semanode/sema/internal/core/lease"
 	"github.com/semanode/sema/internal/lib/failpoint"
@@ -211,7 +212,7 @@ type renewalResponse struct {
 func (k *keepAlive) send(ctx context.Context, locks []*renewal, began boottime.Time, target time.Duration) (first renewalResponse, err error) {
 	var once sync.Once
 	limit := len(locks)
-	err = k.caller.Renew(ctx, func() (renewalTry, bool) {
+	err = k.caller.Renew(ctx, func() (caller.RenewalTry, bool) {
 		try := renewalResponse{sent: boottime.Now()}
 		req := wire.TouchAllRequest{Attempt: k.session.Ack()}
 		switchTime := retry.TryTimeout
@@ -227,7 +228,7 @@ func (k *keepAlive) send(ctx context.Context, locks []*renewal, began boottime.T
 			}
 		}
 		if len(try.locks) == 0 {
-			return renewalTry{}, false
+			return caller.RenewalTry{}, false
 		}
 		if len(try.locks) > minBatch && !failpoint.On(failpoint.WholeRenewal) {
 			switchTime = max(switchTime, 2*target)
@@ -239,7 +240,7 @@ func (k *keepAlive) send(ctx context.Context, locks []*renewal, began boottime.T
 				first.outcomes = outcomes
 			})
 		}
-		return renewalTry{Request: req, SwitchTime: switchTime, Accept: accept}, true
+		return caller.RenewalTry{Request: req, SwitchTime: switchTime, Accept: accept}, true
 	})
 	return first, err
 }

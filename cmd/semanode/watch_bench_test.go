@@ -62,7 +62,7 @@ func watchAll(b *testing.B, node string, clients int) (stop func()) {
 	var synced, running sync.WaitGroup
 	for range clients {
 		conn, err := grpc.NewClient(node, grpc.WithTransportCredentials(insecure.NewCredentials()),
-			grpc.WithStaticStreamWindowSize(1<<20), grpc.WithStaticConnWindowSize(1<<20)) // as package client does
+			grpc.WithStaticStreamWindowSize(1<<20), grpc.WithStaticConnWindowSize(1<<20)) // as package caller does
 		if err != nil {
 			b.Fatal(err)
 		}

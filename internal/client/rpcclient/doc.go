@@ -12,7 +12,7 @@
 //
 // # Busy and frozen nodes
 //
-// Packages nodeconn and client implement this policy together with this package.
+// Packages nodeconn and caller implement this policy together with this package.
 //
 // A frozen node does not close its connections. A client or follower that gets no response sends a health check (a
 // probe), and after 0.4 s (longer for distant nodes) retries its calls elsewhere. If a node passes probes but does not
@@ -30,6 +30,6 @@
 // waiter. A client without a better node races a new connection against the silent one. Package retry has all timeouts.
 //
 // A client redials a node that is down at growing intervals of up to 5 s, and stops once another node has served it
-// (client/redial.go). Nodes redial each other within 1 s, and at once after an election. A node yields after every 16
+// (caller/redial.go). Nodes redial each other within 1 s, and at once after an election. A node yields after every 16
 // new connections, so that handshakes do not delay Raft.
 package rpcclient
