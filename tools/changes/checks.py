@@ -13,8 +13,9 @@ ROOT = Path()
 # The tests of the documentation, the layout and the mutations read files of every kind.
 REPOSITORY_TESTS = ["./tests/repotest", "./tests/mutation"]
 
-# Only the slow tests of this package cover some of its recovery rules, so a change runs all of them.
+# Only the slow tests of the Go client cover some of its recovery rules, so a change of either package runs all of them.
 GO_CLIENT = Path("client")
+GO_CALLER = Path("internal/client/caller")
 
 JAVA_CLIENT = r"java/(src/|pom\.xml)"
 JAVA_PAGES = r"docs/(clients/java|clients/java-features|guides/spring)\.md"
@@ -80,11 +81,13 @@ def go_tests(files: set[str]) -> list[Check]:
     affected = affected_packages(ROOT, paths)
     if short := [package for package in affected.changed if package != GO_CLIENT]:
         checks.append(Check(["go", "test", "-short", *patterns(short)]))
-    if GO_CLIENT in affected.changed:
+    importers = affected.importers
+    if GO_CLIENT in affected.changed or GO_CALLER in affected.changed:
         checks.append(Check(["go", "test", *patterns([GO_CLIENT])]))
+        importers = [package for package in importers if package != GO_CLIENT]
     checks.append(Check(["go", "test", "-vet=off", *REPOSITORY_TESTS]))
-    if affected.importers:
-        checks.append(Check(["go", "test", "-short", "-vet=off", *patterns(affected.importers)]))
+    if importers:
+        checks.append(Check(["go", "test", "-short", "-vet=off", *patterns(importers)]))
 
     # The tests of the other modules need servers, so their own steps run them.
     modules = {module_of(path) for path in paths if path.suffix == ".go"} - {ROOT}

@@ -99,6 +99,16 @@ def test_change_of_the_go_client_selects_its_slow_tests() -> None:
     assert listed_tests() == ["go test -short ./ui", "go test ./client"]
 
 
+def test_change_of_the_caller_selects_the_slow_tests_of_the_go_client() -> None:
+    Path("client").mkdir()
+    Path("client/client.go").write_text('package client\n\nimport _ "sample/internal/client/caller"\n')
+    for command in ("add .", "-c user.name=test -c user.email=test@example.com commit -qm client"):
+        subprocess.run(["git", *command.split()], check=True)
+    Path("internal/client/caller").mkdir(parents=True)
+    Path("internal/client/caller/caller.go").write_text("package caller\n")
+    assert listed_tests() == ["go test -short ./internal/client/caller", "go test ./client"]
+
+
 def test_deleted_package_selects_its_importers() -> None:
     subprocess.run(["git", "rm", "-rq", "base"], check=True)
     assert listed_tests() == ["go test -short -vet=off ./middle ./user"]
