@@ -24,29 +24,6 @@ import (
 	"github.com/semanode/sema/internal/wire"
 )
 
-// A call passes through these layers, from the top down. docs/internals/client-policy.md has the rules that all
-// clients share, and package retry has the time limits.
-//
-//   - lock.go, keepalive.go and renew.go determine when to send an acquire or a renewal.
-//   - call.go repeats a call with one try at a time. hedge.go repeats renewals, whose tries stay open.
-//   - retry.go and rejection.go determine what follows a failed try, for both loops. rejection.go also repeats a
-//     rejected release.
-//   - This file selects the node of each try from the endpoints, their addresses (resolver.go) and the leader's
-//     address, which same_cluster.go checks first.
-//   - Packages rpcclient and nodeconn detect that a stream or a connection is silent.
-//
-// A [node] is one connection. A new one may work where the old one does not, and may reach another member behind a
-// load balancer. The client creates a further connection to the same address in five cases:
-//
-//	Cause                            Connection  It carries                       File
-//	The connection is silent         spare       all calls, if it responds first  spare.go
-//	The only endpoint has no leader  candidate   all calls, if it has a leader    leaderless.go
-//	A renewal's try may hang         extra       the next renewals                hedge.go
-//	The credentials were rejected    substitute  renewals, and the rejected call  substitute.go
-//	A failed node is not needed      idle        all calls, once it is used       redial.go
-//
-// The test of each rule states its motivation. Before you remove a rule, run that test without it.
-
 const (
 	// maxHinted limits the number of connections to leader addresses that are not endpoints.
 	maxHinted = 8
