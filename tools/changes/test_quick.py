@@ -84,7 +84,7 @@ def listed_tests() -> list[str]:
         ("other/other.go", ["cd other && go vet ./..."]),
         ("user/guide.md", ["user/docs_test.go TestPage"]),
         ("user/unread.md", []),
-        ("go.mod", ["go test -short -vet=off ./base ./tests/mutation ./tests/repotest ./middle ./ui ./user"]),
+        ("go.mod", ["go test -short -vet=off ./base ./middle ./tests/mutation ./tests/repotest ./ui ./user"]),
     ],
 )
 def test_change_selects_affected_go_tests(file: str, expected: list[str]) -> None:
