@@ -30,8 +30,9 @@ var (
 
 // Exit codes of "semanode chaos".
 const (
-	passed      = 0
-	checkFailed = 1
+	passed       = 0
+	checkFailed  = 1
+	inconclusive = 5
 )
 
 // summary matches the output of every check.
