@@ -1,9 +1,11 @@
 package repotest
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -70,16 +72,21 @@ func TestSimulationGuideCommandSelectsDatabaseTests(t *testing.T) {
 	}
 }
 
-// Each figure in the README's summary of the benchmarks is a median on the benchmark page.
+// Each figure in the README's summary of the benchmarks is a median on the benchmark page. The failover time is rounded.
 func TestReadmeFiguresMatchBenchmarks(t *testing.T) {
 	t.Chdir(root)
 	_, summary, _ := strings.Cut(read(t, "README.md"), "\nThe [benchmarks]")
 	summary, _, _ = strings.Cut(summary, "\n## ")
+	page := read(t, "bench/reports/benchmarks.md")
+	failover := fmt.Sprintf("about %.1g s", failoverSeconds(t, page))
+	if !strings.Contains(summary, failover) {
+		t.Errorf("README.md does not give the failover time as %q", failover)
+	}
+	summary = strings.Replace(summary, failover, "", 1)
 	figures := regexp.MustCompile(`\b\d+(?:[.,]\d+)*`).FindAllString(summary, -1) // "p99" is not a figure
 	if len(figures) == 0 {
 		t.Fatal("found no figures")
 	}
-	page := read(t, "bench/reports/benchmarks.md")
 	for _, figure := range figures {
 		cell := `\| ` + regexp.QuoteMeta(figure)
 		if strings.Contains(figure, ".") {
@@ -89,6 +96,16 @@ func TestReadmeFiguresMatchBenchmarks(t *testing.T) {
 			t.Errorf("README.md quotes %s, which bench/reports/benchmarks.md does not have", figure)
 		}
 	}
+}
+
+// failoverSeconds returns Sema's median after SIGKILL from the benchmark page.
+func failoverSeconds(t *testing.T, page string) float64 {
+	_, section, _ := strings.Cut(page, "\n## Failover\n")
+	_, row, _ := strings.Cut(section, "\n| Sema | ")
+	median, _, _ := strings.Cut(row, " ")
+	seconds, err := strconv.ParseFloat(median, 64)
+	testutil.Must(t, err)
+	return seconds
 }
 
 var (
