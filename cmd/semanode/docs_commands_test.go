@@ -19,7 +19,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// pages returns the documentation by file name. A README in docs has its path as its name.
+// pages returns the documentation by file name. A README has its path as its name.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
 	files, err := filepath.Glob("../../docs/*.md")
@@ -27,6 +27,9 @@ func pages(t *testing.T) map[string]string {
 	nested, err := filepath.Glob("../../docs/*/*.md")
 	must(t, err)
 	files = append(files, nested...)
+	deployments, err := filepath.Glob("../../deploy/*/README.md")
+	must(t, err)
+	files = append(files, deployments...)
 	texts := map[string]string{}
 	for _, file := range append(files, "../../README.md", "../../CONTRIBUTING.md") {
 		data, err := os.ReadFile(file)

@@ -1,4 +1,4 @@
-# A three-node Sema cluster with TLS on one host. See docs/operating/compose.md.
+# A three-node Sema cluster with TLS on one host. See deploy/compose/README.md.
 # docker-compose 1.29 also works, but lacks "--wait" and "cp", and names containers like sema_n1_1.
 
 x-restricted: &restricted

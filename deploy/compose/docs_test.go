@@ -18,7 +18,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// TestDocumentedCommands runs the Compose commands in docs/operating/compose.md, from the first start to the final cleanup.
+// TestDocumentedCommands runs the Compose commands in README.md, from the first start to the final cleanup.
 func TestDocumentedCommands(t *testing.T) {
 	dockertest.Need(t)
 	if out, err := exec.Command("docker", "compose", "version").CombinedOutput(); err != nil {
@@ -148,17 +148,17 @@ func newShell(p *project) shell {
 	return shell{p, filepath.Join(deploy, "compose")}
 }
 
-// docCommands returns all commands in a section of docs/operating/compose.md.
+// docCommands returns all commands in a section of README.md.
 func (sh shell) docCommands(section string) string {
 	sh.Helper()
 	return strings.Join(sh.docBlocks(section), "")
 }
 
-// docBlocks returns the code blocks in a section of docs/operating/compose.md. It renames the volumes, so that the
+// docBlocks returns the code blocks in a section of README.md. It renames the volumes, so that the
 // test cannot touch those of a real cluster.
 func (sh shell) docBlocks(section string) []string {
 	sh.Helper()
-	blocks := docpage.Commands(sh, "../../docs/operating/compose.md", section)
+	blocks := docpage.Commands(sh, "README.md", section)
 	for i, block := range blocks {
 		blocks[i] = strings.ReplaceAll(block, "sema_", name+"_")
 	}

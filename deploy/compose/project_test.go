@@ -109,7 +109,7 @@ func (p *project) killAndMove() {
 	}
 }
 
-// client returns a client on the host, configured as docs/operating/compose.md describes.
+// client returns a client on the host, configured as README.md describes.
 func (p *project) client() *client.Client {
 	p.Helper()
 	for _, file := range []string{"ca.pem", "jobs.pem", "jobs-key.pem"} {

@@ -12,7 +12,7 @@ import (
 
 const overlay = "deploy/kubernetes/example/kustomization.yaml"
 
-// host runs the procedures of docs/operating/kubernetes.md that are specific to kustomize.
+// host runs the procedures of README.md.
 type host struct {
 	*kubetest.Host
 	t     *testing.T
@@ -21,6 +21,12 @@ type host struct {
 
 func newHost(t *testing.T) *host {
 	return &host{Host: kubetest.NewHost(t), t: t, began: time.Now()}
+}
+
+// readme returns the commands in a section of README.md, as one string per code block.
+func (h *host) readme(section string) []string {
+	h.t.Helper()
+	return h.Commands("deploy/kubernetes/README.md", section)
 }
 
 // done logs the end of a step.
@@ -34,8 +40,8 @@ func (h *host) install() {
 	h.t.Helper()
 	h.Edit(overlay, "  - ../components/cert-manager\n", "", "  - ../components/monitoring\n", "")
 	h.CreateNamespace()
-	h.Run(h.Procedure("Certificates without cert-manager")[0])
-	h.Run(strings.TrimPrefix(h.Procedure("Install with kustomize")[0], "kubectl create namespace sema\n"))
+	h.Run(h.readme("Certificates without cert-manager")[0])
+	h.Run(strings.TrimPrefix(h.readme("Install with kustomize")[0], "kubectl create namespace sema\n"))
 	h.done("installed")
 }
 
@@ -61,14 +67,14 @@ func (h *host) field(object, path string) string {
 
 func (h *host) upgrade() {
 	h.t.Helper()
-	h.Run(h.Procedure("Upgrade the StatefulSet")[0])
+	h.Run(h.readme("Upgrade the StatefulSet")[0])
 }
 
 // wantUpgradeRefused pastes the documented upgrade into a shell, and checks that it fails without changing anything.
 func (h *host) wantUpgradeRefused(reason string) {
 	h.t.Helper()
 	before := h.field("statefulset/semanode", ".metadata.generation")
-	out, err := h.Paste(h.Procedure("Upgrade the StatefulSet")[0])
+	out, err := h.Paste(h.readme("Upgrade the StatefulSet")[0])
 	if err == nil || !strings.Contains(out, reason) {
 		h.t.Fatalf("the upgrade returned %v, want a failure with %q:\n%s", err, reason, out)
 	}
@@ -92,7 +98,7 @@ func (h *host) wantPods(n int, tag string) {
 func (h *host) scaleDown() {
 	h.t.Helper()
 	h.Edit(overlay, "count: 5", "count: 3")
-	h.Run(h.Procedure("Scale the StatefulSet")[1])
+	h.Run(h.readme("Scale the StatefulSet")[1])
 	h.AwaitVoters(3)
 	h.done("scaled down")
 }

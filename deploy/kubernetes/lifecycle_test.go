@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema/deploy/internal/kubetest"
 )
 
-// TestLifecycle runs the routine procedures of docs/operating/kubernetes.md while clients use the cluster.
+// TestLifecycle runs the routine procedures of README.md while clients use the cluster.
 func TestLifecycle(t *testing.T) {
 	h := newHost(t)
 	h.Copy("deploy/kubernetes")
@@ -20,7 +20,7 @@ func TestLifecycle(t *testing.T) {
 	h.runJob()
 
 	h.Edit(overlay, "count: 3", "count: 5")
-	h.Run(h.Procedure("Scale the StatefulSet")[0])
+	h.Run(h.readme("Scale the StatefulSet")[0])
 	h.AwaitVoters(5)
 	h.done("scaled up")
 
@@ -83,7 +83,7 @@ func (h *host) rollBackStuckUpgrade() {
 	h.Run("kubectl apply -k deploy/kubernetes/example")
 	h.Await("kubectl -n sema logs semanode-1 | grep -q semanode-1.crt")
 
-	h.Run(h.Procedure("Roll back a stuck upgrade")[0])
+	h.Run(h.readme("Roll back a stuck upgrade")[0])
 	h.Edit(overlay, patch, "patches:\n")
 	for _, pod := range []string{"pod/semanode-0", "pod/semanode-1", "pod/semanode-2"} {
 		if got := h.field(pod, ".metadata.labels.controller-revision-hash"); got != working {

@@ -19,7 +19,7 @@ var (
 	inlineCode = regexp.MustCompile("`[^`]+`")
 	pathInText = regexp.MustCompile(`[\w.-]+(?:/[\w.-]+)+|[\w-]+\.go\b`)
 	nameInText = regexp.MustCompile(`\b([a-z]+)\.([A-Z]\w*)(?:\.([A-Z]\w*))?`)
-	pageInText = regexp.MustCompile(`docs/([\w/-]+\.(?:md|svg|png|json))(?:#([\w-]+))?`)
+	pageInText = regexp.MustCompile(`(docs/[\w/-]+\.(?:md|svg|png|json)|deploy/\w+/README\.md)(?:#([\w-]+))?`)
 
 	pythonConstant = regexp.MustCompile(`"([A-Z_]+)"`) // an entry of __all__
 )
@@ -86,10 +86,10 @@ func TestMentionedPagesExist(t *testing.T) {
 			return
 		}
 		for _, page := range pageInText.FindAllStringSubmatch(text, -1) {
-			if _, err := os.Stat("docs/" + page[1]); err != nil {
+			if _, err := os.Stat(page[1]); err != nil {
 				t.Errorf("%s: %v", path, err)
-			} else if page[2] != "" && !headings(t, "docs/"+page[1])[page[2]] {
-				t.Errorf("%s: docs/%s has no heading #%s", path, page[1], page[2])
+			} else if page[2] != "" && !headings(t, page[1])[page[2]] {
+				t.Errorf("%s: %s has no heading #%s", path, page[1], page[2])
 			}
 		}
 	})

@@ -167,7 +167,8 @@ func markdownFiles(t *testing.T, prefix string) []string {
 
 // documentation returns the paths of all documentation pages.
 func documentation(t *testing.T) []string {
-	return append(markdownFiles(t, "docs/"), "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md")
+	pages := append(markdownFiles(t, "docs/"), markdownFiles(t, "deploy/")...)
+	return append(pages, "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md")
 }
 
 // headings returns the anchors that GitHub generates for the headings of a page.

@@ -1,5 +1,5 @@
 # A three-node Sema cluster. Customize it in an overlay such as ../example.
-# See docs/operating/kubernetes.md.
+# See deploy/kubernetes/README.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: sema # also part of the DNS names in the nodes' certificate
