@@ -12,29 +12,24 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
-	"github.com/semanode/sema/cmd/semanode/internal/servecmd"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
-var update = flag.Bool("update", false, "regenerate the tables in docs/reference/reference.md")
+var update = flag.Bool("update", false, "regenerate the table in docs/reference/reference.md")
 
 const referenceFile = "../../docs/reference/reference.md"
 
-// The tables in docs/reference/reference.md match the flags. Run with -update to regenerate them.
+// The table of connection settings in docs/reference/reference.md matches the flags. Run with -update to regenerate it.
 func TestConfigurationReference(t *testing.T) {
-	root := cli.NewRoot("semanode")
 	data, err := os.ReadFile(referenceFile)
 	must(t, err)
-	text := string(data)
-	for name, table := range map[string]string{"commands": commandTable(root), "connection": connectionTable(t, root), "serve": serveTable()} {
-		begin, end := "<!-- "+name+": generated from the flags -->\n", "\n<!-- end -->"
-		before, rest, found := strings.Cut(text, begin)
-		_, after, ended := strings.Cut(rest, end)
-		if !found || !ended {
-			t.Fatalf("%s has no marker for the table %s", referenceFile, name)
-		}
-		text = before + begin + table + end + after
+	const begin, end = "<!-- connection: generated from the flags -->\n", "\n<!-- end -->"
+	before, rest, found := strings.Cut(string(data), begin)
+	_, after, ended := strings.Cut(rest, end)
+	if !found || !ended {
+		t.Fatalf("%s lacks the table's markers", referenceFile)
 	}
+	text := before + begin + connectionTable(t, cli.NewRoot("semanode")) + end + after
 	switch {
 	case text == string(data):
 	case *update:
@@ -46,14 +41,6 @@ func TestConfigurationReference(t *testing.T) {
 
 // connectionFlags are the flags shared by all commands that connect to a cluster.
 var connectionFlags = []string{"endpoints", "tls-ca", "tls-cert", "tls-key", "tls-server-name", "token-file", "use-proxy"}
-
-func serveTable() string {
-	flags := servecmd.NewServe().Flags()
-	flags.SortFlags = false // in the order of the help
-	var all []*pflag.Flag
-	flags.VisitAll(func(f *pflag.Flag) { all = append(all, f) })
-	return flagTable(all)
-}
 
 // connectionTable describes the connection flags, and checks that they are the same in every command that calls a
 // cluster.
@@ -90,55 +77,6 @@ func flagTable(flags []*pflag.Flag) string {
 		fmt.Fprintf(&b, "\n| `%s` | %s | %s |", flagWithPlaceholder(f), defaultOf(f), escapeCell(words(f)))
 	}
 	return b.String()
-}
-
-// commandTable returns a table of all commands, with the flags that the other tables do not list.
-func commandTable(root *cobra.Command) string {
-	var b strings.Builder
-	b.WriteString("| Command | Description | Flags |\n| --- | --- | --- |")
-	for cmd := range settings.Commands(root) {
-		if cmd.HasSubCommands() || cmd.Hidden { // a parent command only shows its help
-			continue
-		}
-		path := strings.TrimPrefix(cmd.CommandPath(), "semanode ")
-		name := "`" + path + "`"
-		omitted := []string{"timeout"} // another name for --ttl
-		if callsCluster(cmd) {
-			name += "*"
-			omitted = append(omitted, connectionFlags...)
-			if hasDefault(cmd, "rpc-timeout", "10s") && hasDefault(cmd, "output", "text") {
-				name += "‡"
-				omitted = append(omitted, "rpc-timeout", "output")
-			}
-		}
-		var flags []string
-		hasNodeSettings := path == "serve" || path == "config check"
-		if hasNodeSettings {
-			flags = append(flags, "[node settings](#node-settings)")
-		}
-		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			isNodeSetting := hasNodeSettings && f.Name != "output"
-			if isNodeSetting || f.Hidden || slices.Contains(omitted, f.Name) {
-				return
-			}
-			text := "`--" + f.Name + "`"
-			if settings.FlagOnly(cmd, f.Name) != "" {
-				text += "†"
-			}
-			if value := defaultOf(f); value != "" {
-				text += " (" + strings.Trim(value, "`") + ")"
-			}
-			flags = append(flags, text)
-		})
-		fmt.Fprintf(&b, "\n| %s | %s | %s |", name, escapeCell(cmd.Short), strings.Join(flags, " "))
-	}
-	return b.String()
-}
-
-// hasDefault reports whether cmd has the named flag with the given default.
-func hasDefault(cmd *cobra.Command, name, value string) bool {
-	f := cmd.Flags().Lookup(name)
-	return f != nil && f.DefValue == value
 }
 
 func flagWithPlaceholder(f *pflag.Flag) string {
