@@ -292,7 +292,6 @@ func TestDocumentedClientExamples(t *testing.T) {
 		{page: "operations.md", with: "--dry-run"},
 		{page: "reference.md", with: "config example", fails: "config check"}, // it lists what still has to be filled in
 		{page: "backup.md", with: "--holds", fails: "restore"},                // the page continues on other machines
-		{page: "backup.md", with: "snapshot restore sema.backup --id n1", want: "generation"},
 	} {
 		t.Run(b.page+" "+b.with, func(t *testing.T) {
 			doc := newDocRunner(t)

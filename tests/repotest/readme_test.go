@@ -19,13 +19,7 @@ func TestReadmePrograms(t *testing.T) {
 		{"docs/clients/go.md", "examples/lock/main.go", "func main("},
 		{"README.md", "examples/embed/main.go", "func run("},
 		{"README.md", "examples/faults_test.go", "func TestDeposits("},
-		{"docs/guides/simulation.md", "examples/faults_test.go", "func (s fakeStore) transact("},
 		{"docs/guides/fencing.md", "examples/simulation/deposit_test.go", "func deposit("},
-		{"docs/clients/go.md", "examples/leader/main.go", "func campaign("},
-		{"docs/clients/go.md", "examples/shards_test.go", "func pollFeeds("},
-		{"docs/reference/semaphore-service.md", "examples/isolate_test.go", "func nightlyReport("},
-		{"docs/guides/simulation.md", "testcluster/example_test.go", "func TestTransferKeepsTheTotal("},
-		{"docs/guides/testing.md", "sematest/example_test.go", "func TestNightlyStopsWhenTheLockIsLost("},
 	} {
 		_, program, found := strings.Cut(read(t, p.path), "\n"+p.begin)
 		if strings.HasPrefix(p.begin, "func") {

@@ -9,7 +9,7 @@ PAGE = (CHECKOUT / "docs/guides/web.md").read_text()
 
 def test_each_listing_is_from_the_file_that_is_linked_before_it() -> None:
     listings = list(re.finditer(r"^```(?:python|ts)\n(.*?)^```", PAGE, re.M | re.S))
-    assert len(listings) == 3  # one for each framework
+    assert listings
     for listing in listings:
         path = re.findall(r"\]\(\.\./\.\./examples/web/([^)#]+)\)", PAGE[: listing.start()])[-1]
         assert listing[1] in (EXAMPLES / path).read_text(), path

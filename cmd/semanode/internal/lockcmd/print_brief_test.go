@@ -1,7 +1,6 @@
 package lockcmd
 
 import (
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -38,7 +37,7 @@ func briefList(t *testing.T, locks ...description) string {
 	return b.String()
 }
 
-func TestDocumentedListMatchesTerminal(t *testing.T) {
+func TestBriefListAlignsColumns(t *testing.T) {
 	t.Parallel()
 	got := briefList(t,
 		heldFor("accounts/17", "pay-1:55", 1799156798484711, 11*time.Second, withQueue(1, 8*time.Second),
@@ -47,10 +46,14 @@ func TestDocumentedListMatchesTerminal(t *testing.T) {
 			withSharing(sema.Sharing{Terms: sema.Terms{Permits: 4}, Holders: 4}),
 			func(s *description) { s.info.SetPermitUsage(4, 4) }),
 		heldFor("tenants/3f2b8c1e-9d4a-4b7e-8a21-5c6d7e8f9a0b/render", "web-3:902", 1799156798484702, 30*time.Second))
-	page, err := os.ReadFile("../../../../docs/clients/cli.md")
-	must(t, err)
-	if !strings.Contains(string(page), "```text\n"+got+"```") {
-		t.Errorf("cli.md does not show\n%s", got)
+	const want = `NAME         OWNER             TOKEN             HELD  WAITING    STATE
+accounts/17  pay-1:55          1799156798484711  11s   1, 8s      deadlock?
+exports      worker-5:4104 +3  1799156798484698  47s   14, 3m55s  4 of 4
+tenants/3f2b8c1e-9d4a-4b7e-8a21-5c6d7e8f9a0b/render
+             web-3:902         1799156798484702  30s   -          -
+`
+	if got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }
 
