@@ -57,7 +57,7 @@ func (n *Node) resignIfBusy(ctx context.Context) {
 // handOverToIdleVoter tries the idle voters in the order in which they would campaign, and reports whether there were any.
 func (n *Node) handOverToIdleVoter(ctx context.Context) (attempted bool) {
 	byID := func(a, b raft.Server) int { return cmp.Compare(a.ID, b.ID) }
-	for _, s := range slices.SortedFunc(slices.Values(n.otherMembers()), byID) {
+	for _, s := range slices.SortedFunc(slices.Values(n.membership.others()), byID) {
 		if s.Suffrage != raft.Voter || !n.reportsIdle(ctx, s) {
 			continue
 		}
@@ -77,6 +77,6 @@ func (n *Node) handOverToIdleVoter(ctx context.Context) (attempted bool) {
 func (n *Node) reportsIdle(ctx context.Context, s raft.Server) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*peerStatusTimeout) // this node is slow to read the response
 	defer cancel()
-	st, _, err := n.fetchStatus(ctx, peerOf(s))
+	st, _, err := n.statuses.fetch(ctx, peerOf(s))
 	return err == nil && st.Idle
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"sync"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/datadir"
 	"github.com/semanode/sema/internal/lib/system/workdir"
@@ -28,6 +30,18 @@ func (r *bootstrapRecord) set(value datadir.BootstrapRecord) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.value = value
+}
+
+// serverID returns this node's name in the Raft configuration.
+func (r *bootstrapRecord) serverID() raft.ServerID { return r.get().ServerID() }
+
+// clusterID returns the cluster ID in hexadecimal, or "" during bootstrap.
+func (r *bootstrapRecord) clusterID() string {
+	id, known := r.get().Cluster()
+	if !known {
+		return ""
+	}
+	return hex.EncodeToString(id[:])
 }
 
 // bootstrapKey is the key of the bootstrap record on a disk from Config.Host, where it is stored with
@@ -115,13 +129,4 @@ func (n *Node) setRecord(record datadir.BootstrapRecord) {
 	if id, known := record.Cluster(); known {
 		n.mux.Found(id)
 	}
-}
-
-// clusterID returns the cluster ID in hexadecimal, or "" during bootstrap.
-func (n *Node) clusterID() string {
-	id, known := n.record.get().Cluster()
-	if !known {
-		return ""
-	}
-	return hex.EncodeToString(id[:])
 }

@@ -130,7 +130,7 @@ func (n *Node) checkLeader() check {
 	leader, _ := n.watcher.get()
 	if leader.ID == "" {
 		c.problem = "no leader: check that a majority of the nodes is running and reachable from this node"
-	} else if n.cannotForward(leader) {
+	} else if n.leaderLink.cannotForward(leader) {
 		c.problem = cannotForwardProblem
 	}
 	return c

@@ -111,15 +111,15 @@ func (q historyQuery[Result]) readPeers(ctx context.Context, b backend, req wire
 	}
 	ctx, cancel := context.WithTimeout(metadata.NewOutgoingContext(ctx, metadata.Pairs(wire.ForwardedKey, b.cfg.ID)), timeout)
 	defer cancel()
-	servers := b.latestMembership().Servers
+	servers := b.membership.latest().Servers
 	responses := make([]*Result, len(servers))
 	var wg sync.WaitGroup
 	for i, server := range servers {
-		if server.ID == b.serverID() {
+		if server.ID == b.record.serverID() {
 			continue
 		}
 		wg.Go(func() { // on an error, the caller reports its own gaps
-			if conn, err := b.peerConn(ctx, peerOf(server)); err == nil {
+			if conn, err := peerConn(ctx, b.peers, peerOf(server)); err == nil {
 				if result, err := q.remote(ctx, semav1.NewHistorianClient(conn), req); err == nil {
 					responses[i] = &result
 				}

@@ -132,7 +132,7 @@ func (n *Node) watchLeader(ctx context.Context) {
 			lastAddr = leader.RaftAddr
 		}
 		wasCutOff := cutOff
-		cutOff = n.cannotForward(leader)
+		cutOff = n.leaderLink.cannotForward(leader)
 		if cutOff && !wasCutOff {
 			n.log.Warn(cannotForwardProblem, "leader", leader.ID, "raftAddr", leader.RaftAddr)
 		}
@@ -208,22 +208,22 @@ func (n *Node) pollLeaderOnce(ctx context.Context, leader sema.Leader) time.Dura
 	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
 	defer cancel()
 	contact := n.raft.LastContact()
-	st, access, err := n.fetchStatus(ctx, rpcclient.LeaderPeer(n.peers, leader))
+	st, access, err := n.statuses.fetch(ctx, rpcclient.LeaderPeer(n.peers, leader))
 	if err != nil { // these calls also detect a stalled connection before a client's request needs it
-		n.recordFailedPoll(leader, contact)
+		n.leaderLink.recordFailedPoll(leader, contact)
 		return min(n.cfg.ElectionTimeout, commitProgressPeriod)
 	}
 	n.watcher.responded()
-	n.recordClientAddr(st.ID, st.GRPCAddr)
+	n.statuses.recordClientAddr(st.ID, st.GRPCAddr)
 	if !st.Leader { // it was just elected, and its commit index is not final yet
-		return min(n.cfg.ElectionTimeout/8, n.pollPeriod())
+		return min(n.cfg.ElectionTimeout/8, n.leaderLink.pollPeriod())
 	}
 	n.commitProgress.leaderCommitted(st.CommitIndex)
 	n.capacity.SetFromLeader(st.Room)
 	n.updateCapacity()
 	n.accessByMember.setFromLeader(access)
 	n.logAccess()
-	return n.pollPeriod()
+	return n.leaderLink.pollPeriod()
 }
 
 // WaitLeader blocks until the node has a leader.

@@ -94,7 +94,7 @@ func (n *Node) watchLoad(ctx context.Context) {
 // loadWarnings warns if this node could slow the clients of other nodes. The warning outlasts the load, so that a series
 // of bursts is logged once.
 func (n *Node) loadWarnings() []string {
-	if !n.load.get().recentlyBusy() || len(n.otherMembers()) == 0 {
+	if !n.load.get().recentlyBusy() || len(n.membership.others()) == 0 {
 		return nil
 	}
 	return []string{"this node's process had no free CPU within the last minute, which slows all locks while the node leads: " +

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/internal/lib/telemetry/ratelimit"
 )
 
@@ -21,7 +20,7 @@ func (n *Node) watchMembership(ctx context.Context) {
 	for {
 		leader, changed := n.watcher.get()
 		var again <-chan time.Time
-		if leader.ID == "" || n.hasMoved() {
+		if leader.ID == "" || n.membership.hasMoved() {
 			again = time.After(max(maxRetryDelay, 2*n.cfg.ElectionTimeout))
 		}
 		select {
@@ -35,38 +34,19 @@ func (n *Node) watchMembership(ctx context.Context) {
 	}
 }
 
-// memberAddrs returns the Raft addresses of all members, followed by joinAddrs.
-func (n *Node) memberAddrs() (addrs []string) {
-	for _, s := range n.latestMembership().Servers {
-		addrs = append(addrs, string(s.Address))
-	}
-	return append(addrs, n.joinAddrs()...)
-}
-
-// listedAddr returns this node's address in the membership, or "" if it is not listed.
-func (n *Node) listedAddr() string {
-	return consensus.AddressOf(n.latestMembership().Servers, n.serverID())
-}
-
-// hasMoved reports whether this node's address differs from the one in the membership.
-func (n *Node) hasMoved() bool {
-	listed := n.listedAddr()
-	return listed != "" && listed != n.RaftAdvertise()
-}
-
 // checkMembership asks the other nodes whether this node is still a member, and announces its address
 // if it has moved. failureLogs rate-limits the warning about a failed announcement.
 func (n *Node) checkMembership(ctx context.Context, failureLogs *ratelimit.Limiter) {
 	index, _ := n.members.get()
 	since := max(index, n.record.get().Admitted, 1)
-	nodes := n.survey(ctx, n.memberAddrs()...)
+	nodes := n.identities.survey(ctx, n.membership.contactAddrs()...)
 	for _, i := range nodes {
 		if i.MembershipIndex >= since && !i.IsMember {
 			n.fail(ErrRemoved)
 			return
 		}
 	}
-	if n.stopIfCopy(ctx, nodes) || !n.hasMoved() {
+	if n.stopIfCopy(ctx, nodes) || !n.membership.hasMoved() {
 		return
 	}
 	// This node is queried last, because it may be the leader itself.

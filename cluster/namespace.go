@@ -1,10 +1,7 @@
 package cluster
 
 import (
-	"fmt"
-
 	"github.com/semanode/sema/cluster/internal/datadir"
-	"github.com/semanode/sema/internal/server/discovery"
 )
 
 // A Kubernetes namespace that is cloned with its volumes and secrets has the original's cluster ID, certificates and
@@ -23,13 +20,4 @@ func (n *Node) clusterNamespace(r datadir.BootstrapRecord) string {
 		return r.Namespace
 	}
 	return n.cfg.Namespace
-}
-
-// checkNamespace returns an error if the node at addr belongs to a cluster in another namespace.
-func (n *Node) checkNamespace(i discovery.Identity, addr string) error {
-	if datadir.NamespacesConflict(i.Namespace, n.cfg.Namespace) {
-		return fmt.Errorf("the node at %s belongs to a cluster in the namespace %q, not %q: "+
-			"check that address, and --namespace (Config.Namespace) on both", addr, i.Namespace, n.cfg.Namespace)
-	}
-	return nil
 }

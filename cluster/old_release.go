@@ -24,7 +24,7 @@ func tooOldError(i discovery.Identity, addr string) error {
 
 // stopIfMemberIsTooOld stops this node if a member among nodes runs a release that is too old, and reports whether it did.
 func (n *Node) stopIfMemberIsTooOld(nodes survey) bool {
-	members := n.latestMembership().Servers
+	members := n.membership.latest().Servers
 	for addr, i := range nodes {
 		isMember := slices.ContainsFunc(members, func(s raft.Server) bool { return string(s.ID) == i.Member })
 		if isMember && !i.Protocol.Supported() {

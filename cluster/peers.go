@@ -2,17 +2,12 @@ package cluster
 
 import (
 	"context"
-	"encoding/hex"
-	"errors"
-	"fmt"
 	"net"
 	"time"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/internal/client/rpcclient"
-	"github.com/semanode/sema/internal/server/discovery"
 	"github.com/semanode/sema/internal/server/raftport"
 )
 
@@ -22,7 +17,7 @@ import (
 // and the name of a later member includes its own.
 //
 // Only discovery and sendJoin connect to any node at an address, each on its own connection. Others are pooled by member
-// and address. A response from discovery that is meant to describe a member must pass checkIdentity.
+// and address. A response from discovery that is meant to describe a member must pass identityClient.verify.
 
 // peerOf returns the peer for connections to a member.
 func peerOf(s raft.Server) rpcclient.Peer {
@@ -39,8 +34,8 @@ func (n *Node) dialPeer(ctx context.Context, to rpcclient.Peer) (net.Conn, error
 const recoveryTimeout = 100 * time.Millisecond
 
 // peerConn returns the pooled connection to a member. If it has failed, peerConn waits briefly for it to recover.
-func (n *Node) peerConn(ctx context.Context, to rpcclient.Peer) (*rpcclient.Conn, error) {
-	conn, err := rpcclient.PeerConn(n.peers, to)
+func peerConn(ctx context.Context, peers *rpcclient.Peers, to rpcclient.Peer) (*rpcclient.Conn, error) {
+	conn, err := rpcclient.PeerConn(peers, to)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +55,7 @@ func (n *Node) prunePeers(ctx context.Context) {
 			lastLeader = rpcclient.LeaderPeer(n.peers, leader)
 		}
 		keep := []rpcclient.Peer{lastLeader}
-		for _, s := range n.otherMembers() {
+		for _, s := range n.membership.others() {
 			keep = append(keep, peerOf(s))
 		}
 		if err := rpcclient.Prune(n.peers, keep); err != nil {
@@ -73,28 +68,4 @@ func (n *Node) prunePeers(ctx context.Context) {
 		case <-n.members.changed:
 		}
 	}
-}
-
-// checkIdentity returns an error unless i describes a process with the member's disk. That process may still be
-// bootstrapping or joining.
-func (n *Node) checkIdentity(s raft.Server, i discovery.Identity) error {
-	id := member.NodeID(s.ID)
-	otherCluster := i.ClusterID != [16]byte{} && hex.EncodeToString(i.ClusterID[:]) != n.clusterID()
-	switch {
-	case otherCluster:
-		return errors.New("its address now belongs to a node of another cluster")
-	case i.ID != id:
-		return fmt.Errorf("its address now belongs to node %s", i.ID)
-	case i.Member != string(s.ID) && !n.isDiskOf(s.ID, i.Incarnation):
-		return errors.New("the node at its address has another disk")
-	}
-	return nil
-}
-
-// isDiskOf reports whether the member with the given name bootstrapped or joined the cluster with this disk.
-func (n *Node) isDiskOf(name raft.ServerID, disk member.Incarnation) bool {
-	if initial, ok := n.record.get().Incarnations()[string(name)]; ok {
-		return disk == initial
-	}
-	return disk.ServerID(member.NodeID(name)) == name
 }

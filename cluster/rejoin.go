@@ -81,7 +81,7 @@ func (n *Node) diskIsLost(ctx context.Context, r datadir.BootstrapRecord) bool {
 	var wg sync.WaitGroup
 	for _, addr := range n.joinAddrs() {
 		wg.Go(func() {
-			i, err := n.fetchIdentity(ctx, addr)
+			i, err := n.identities.fetch(ctx, addr)
 			// A cluster that was restored from a backup of r's cluster counts as the same one.
 			if err != nil || !i.Founded || i.Founders != r.Peers || i.ClusterName != r.ClusterName {
 				return

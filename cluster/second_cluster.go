@@ -49,7 +49,7 @@ var claimedKey = []byte("SemaClaimed")
 // listenIfClaimedBefore gives the other cluster time to stop this node again, so that it does not grant locks briefly at
 // each restart.
 func (n *Node) listenIfClaimedBefore(ctx context.Context) {
-	if _, err := n.store.Get(claimedKey); err == nil && len(n.otherMembers()) == 0 {
+	if _, err := n.store.Get(claimedKey); err == nil && len(n.membership.others()) == 0 {
 		wakeup.Sleep(ctx, n.listenTime())
 	}
 }
@@ -70,7 +70,7 @@ func (n *Node) noteDialed(name string) {
 // listenBeforeBootstrap implements [Config.ListenBeforeBootstrap], and reports whether the node may continue.
 func (n *Node) listenBeforeBootstrap(ctx context.Context) bool {
 	r := n.record.get()
-	if !n.cfg.ListenBeforeBootstrap || r.Joined || r.Restored != "" || len(n.otherMembers()) > 0 {
+	if !n.cfg.ListenBeforeBootstrap || r.Joined || r.Restored != "" || len(n.membership.others()) > 0 {
 		return true
 	}
 	n.log.Info("listening for an existing cluster before bootstrapping", "for", n.listenTime().String())

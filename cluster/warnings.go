@@ -21,7 +21,7 @@ func (n *Node) warnings() []string {
 
 // peersWarnings warns if this node would bootstrap a second cluster after losing its disk.
 func (n *Node) peersWarnings() []string {
-	if len(n.cfg.Peers) != 1 || len(n.cfg.Join) > 0 || len(n.otherMembers()) == 0 {
+	if len(n.cfg.Peers) != 1 || len(n.cfg.Join) > 0 || len(n.membership.others()) == 0 {
 		return nil
 	}
 	return []string{"--peers lists only this node, so it could bootstrap a second cluster if it lost its disk: " +
@@ -30,14 +30,14 @@ func (n *Node) peersWarnings() []string {
 
 // memberWarnings returns the problems with members that this node logs when they occur.
 func (n *Node) memberWarnings() (warnings []string) {
-	for _, s := range n.otherMembers() {
+	for _, s := range n.membership.others() {
 		if n.raft.LostEntries(s.ID) {
 			warnings = append(warnings, "node "+member.NodeID(s.ID)+" has lost entries that it acknowledged: its disk was reverted, "+
 				"or ignores fsync; correct the cause, then remove that node and add it again with an empty data directory")
 		}
 	}
-	if n.hasMoved() && n.Leader().ID == "" {
-		warnings = append(warnings, "no leader has accepted this node's move from "+n.listedAddr()+" to "+n.RaftAdvertise()+
+	if n.membership.hasMoved() && n.Leader().ID == "" {
+		warnings = append(warnings, "no leader has accepted this node's move from "+n.membership.listedAddr()+" to "+n.RaftAdvertise()+
 			`: if a majority has moved, see "Moving a majority" in docs/operating/backup.md`)
 	}
 	return warnings
