@@ -4,9 +4,12 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/internal/lib/wakeup"
+	"github.com/semanode/sema/internal/server/access"
 )
 
 // A node that restarts without its access file would give every client full access, for example after its config
@@ -25,56 +28,65 @@ const (
 	accessRequired // the node had Config.Insecure already, so the setting does not show that the change is deliberate
 )
 
-// checkAccessRequired returns an error if the node has lost its access file. If the node has one, it records that.
-func (n *Node) checkAccessRequired() error {
-	if n.access != nil {
-		return n.recordAccessRequired()
+// accessRequiredCheck keeps the value of accessRequiredKey up to date, and verifies it when the node opens.
+type accessRequiredCheck struct {
+	store         *consensus.Store
+	access        *access.Control // nil without an access file
+	insecure      bool
+	hasClientPort bool
+	log           hclog.Logger
+}
+
+// verify returns an error if the node has lost its access file. If the node has one, it records that.
+func (c accessRequiredCheck) verify() error {
+	if c.access != nil {
+		return c.record()
 	}
-	stored, err := n.storedAccessRequired()
+	stored, err := c.stored()
 	if err != nil {
 		return err
 	}
-	endedOnPurpose := stored == accessRequiredUnlessInsecure && n.cfg.Insecure
+	endedOnPurpose := stored == accessRequiredUnlessInsecure && c.insecure
 	switch {
-	case stored == accessOptional, n.cfg.GRPCAddr == "":
+	case stored == accessOptional, !c.hasClientPort:
 		return nil
 	case endedOnPurpose:
-		n.log.Warn("access control has ended, because this node now has --insecure (Config.Insecure) and no access file")
-		return n.store.SetUint64(accessRequiredKey, accessOptional)
+		c.log.Warn("access control has ended, because this node now has --insecure (Config.Insecure) and no access file")
+		return c.store.SetUint64(accessRequiredKey, accessOptional)
 	}
 	return member.Invalid("access-file", "", accessFileFlag+", because this node had one, and its clients would now have full access; "+
 		`to end access control, first run the node with the file, after adding "required: false" to it`)
 }
 
-func (n *Node) storedAccessRequired() (uint64, error) {
-	stored, err := n.store.GetUint64(accessRequiredKey)
+func (c accessRequiredCheck) stored() (uint64, error) {
+	stored, err := c.store.GetUint64(accessRequiredKey)
 	if err != nil && err.Error() != consensus.KeyNotFound {
 		return 0, fmt.Errorf("cannot read whether this node needs an access file: %w", err)
 	}
 	return stored, nil
 }
 
-// recordAccessRequired stores whether the current access file is required.
-func (n *Node) recordAccessRequired() error {
+// record stores whether the current access file is required.
+func (c accessRequiredCheck) record() error {
 	value := accessRequiredUnlessInsecure
 	switch {
-	case !n.access.Policy().Required():
+	case !c.access.Policy().Required():
 		value = accessOptional
-	case n.cfg.Insecure:
+	case c.insecure:
 		value = accessRequired
 	}
-	if stored, err := n.storedAccessRequired(); err == nil && stored == value {
+	if stored, err := c.stored(); err == nil && stored == value {
 		return nil
 	}
-	return n.store.SetUint64(accessRequiredKey, value)
+	return c.store.SetUint64(accessRequiredKey, value)
 }
 
-// watchAccessRequired repeats recordAccessRequired after each reload, until ctx is done.
-func (n *Node) watchAccessRequired(ctx context.Context) {
+// run repeats record after each reload, until ctx is done.
+func (c accessRequiredCheck) run(ctx context.Context) {
 	changed := make(chan struct{}, 1)
-	remove := n.access.OnChange(func() { wakeup.Signal(changed) })
+	remove := c.access.OnChange(func() { wakeup.Signal(changed) })
 	defer remove()
-	for n.recordAccessRequired() == nil { // a failed write stops the node
+	for c.record() == nil { // a failed write stops the node
 		select {
 		case <-changed:
 		case <-ctx.Done():

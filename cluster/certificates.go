@@ -13,19 +13,24 @@ import (
 	"github.com/semanode/sema/internal/wire"
 )
 
-// certificateCheck caches the certificate warnings, so that status requests do not each verify signatures.
+// certificateCheck finds problems with the node's certificates. It caches the warnings, so that status requests do not
+// each verify signatures.
 type certificateCheck struct {
-	mu       sync.Mutex
-	at       time.Time
-	warnings []string
+	clientTLS     *tls.Config        // may be nil
+	peerTLS       func() *tls.Config // may be nil
+	filesRejected func() bool        // may be nil
+
+	mu     sync.Mutex
+	at     time.Time
+	cached []string
 }
 
-// certificateChains returns the current chains of both ports, and whether the peer CAs reject the peer certificate.
-func (n *Node) certificateChains() (peer, client pki.Chain, untrusted bool) {
+// chains returns the current chains of both ports, and whether the peer CAs reject the peer certificate.
+func (c *certificateCheck) chains() (peer, client pki.Chain, untrusted bool) {
 	peerTLS := &tls.Config{}
-	clientTLS := cmp.Or(n.cfg.TLS, &tls.Config{})
-	if n.cfg.PeerTLS != nil {
-		peerTLS = cmp.Or(n.cfg.PeerTLS(), peerTLS)
+	clientTLS := cmp.Or(c.clientTLS, &tls.Config{})
+	if c.peerTLS != nil {
+		peerTLS = cmp.Or(c.peerTLS(), peerTLS)
 	}
 	if clientTLS.GetConfigForClient != nil {
 		clientTLS = cmp.Or(probeTLSConfig(clientTLS), clientTLS)
@@ -35,15 +40,14 @@ func (n *Node) certificateChains() (peer, client pki.Chain, untrusted bool) {
 	return peer, client, untrusted
 }
 
-// certificateWarnings reports certificates that new connections reject, or soon will. Open connections hide that.
-func (n *Node) certificateWarnings() (warnings []string) {
-	check := &n.certificates
-	check.mu.Lock()
-	defer check.mu.Unlock()
-	if time.Since(check.at) < warningPeriod {
-		return check.warnings
+// warnings reports certificates that new connections reject, or soon will. Open connections hide that.
+func (c *certificateCheck) warnings() (warnings []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Since(c.at) < warningPeriod {
+		return c.cached
 	}
-	peer, client, untrusted := n.certificateChains()
+	peer, client, untrusted := c.chains()
 	if untrusted {
 		warnings = append(warnings, fmt.Sprintf(wire.UntrustedCertificateWarning+" %q, so nodes with "+
 			"that file cannot reconnect to it: add its CA %q to the file, or renew the certificate", peer[0].Subject, peer[0].Issuer))
@@ -53,15 +57,14 @@ func (n *Node) certificateWarnings() (warnings []string) {
 			warnings = append(warnings, warning)
 		}
 	}
-	check.at = time.Now()
-	check.warnings = warnings
+	c.at = time.Now()
+	c.cached = warnings
 	return warnings
 }
 
-// tlsFileWarnings warns while this node cannot reload its TLS files. Package tlsfiles logs the details.
-func (n *Node) tlsFileWarnings() []string {
-	rejected := n.cfg.Host.TLSFilesRejected
-	if rejected == nil || !rejected() {
+// fileWarnings warns while this node cannot reload its TLS files. Package tlsfiles logs the details.
+func (c *certificateCheck) fileWarnings() []string {
+	if c.filesRejected == nil || !c.filesRejected() {
 		return nil
 	}
 	return []string{wire.TLSFilesWarning + ", so the previous certificates still apply, and the node would not restart: " +

@@ -2,10 +2,13 @@ package cluster
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/internal/lib/wakeup"
 	"github.com/semanode/sema/internal/wire"
 )
@@ -28,12 +31,12 @@ type commitSample struct {
 	committed, last uint64
 }
 
-func (n *Node) sampleCommits() commitSample {
+func sampleCommits(r *consensus.Raft) commitSample {
 	return commitSample{
-		leading:   n.raft.State() == raft.Leader,
-		term:      n.raft.CurrentTerm(),
-		committed: n.raft.CommitIndex(),
-		last:      n.raft.LastIndex(),
+		leading:   r.State() == raft.Leader,
+		term:      r.CurrentTerm(),
+		committed: r.CommitIndex(),
+		last:      r.LastIndex(),
 	}
 }
 
@@ -44,13 +47,22 @@ func (s commitSample) stalledSince(previous commitSample) bool {
 	return sameLeadership && hadPendingEntries && s.committed == previous.committed
 }
 
-// watchCommits keeps n.commitStalled up to date until ctx is done.
-func (n *Node) watchCommits(ctx context.Context) {
-	limit := stallGrace + stallElectionTimeouts*n.cfg.ElectionTimeout
+// commitStallCheck detects that this node leads but commits nothing.
+type commitStallCheck struct {
+	raft            *consensus.Raft
+	electionTimeout time.Duration
+	log             hclog.Logger
+
+	stalled atomic.Bool
+}
+
+// run keeps c.stalled up to date until ctx is done.
+func (c *commitStallCheck) run(ctx context.Context) {
+	limit := stallGrace + stallElectionTimeouts*c.electionTimeout
 	var previous commitSample
 	var stalledFor time.Duration // counted in checks, so that a process pause of any length counts as one
 	for wakeup.Sleep(ctx, stallCheckPeriod) {
-		current := n.sampleCommits()
+		current := sampleCommits(c.raft)
 		if current.stalledSince(previous) {
 			stalledFor += stallCheckPeriod
 		} else {
@@ -59,16 +71,16 @@ func (n *Node) watchCommits(ctx context.Context) {
 		previous = current
 
 		stalled := stalledFor >= limit
-		wasStalled := n.commitStalled.Swap(stalled)
+		wasStalled := c.stalled.Swap(stalled)
 		if wasStalled && !stalled {
-			n.log.Info("commit stall ended", "leading", current.leading)
+			c.log.Info("commit stall ended", "leading", current.leading)
 		}
 	}
 }
 
-// commitStallWarnings warns if this node leads but cannot commit its entries.
-func (n *Node) commitStallWarnings() []string {
-	if !n.commitStalled.Load() {
+// warnings warns if this node leads but cannot commit its entries.
+func (c *commitStallCheck) warnings() []string {
+	if !c.stalled.Load() {
 		return nil
 	}
 	return []string{wire.CommitStallWarning + ", because no majority stores its entries: " +

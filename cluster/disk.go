@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/datadir"
 	"github.com/semanode/sema/internal/lib/system/workdir"
+	"github.com/semanode/sema/internal/lib/telemetry/ratelimit"
 )
 
 // bootstrapRecord holds the bootstrap record of a running node.
@@ -99,6 +101,16 @@ func (n *Node) openLog(record datadir.BootstrapRecord) error {
 		n.disk = n.cfg.Host.WrapDisk(n.disk)
 	}
 	return nil
+}
+
+// openStore wraps the disk in the store, whose watchdog times every operation.
+func (n *Node) openStore() {
+	slowLog := &slowDiskLog{watchdogTimeout: n.cfg.WatchdogTimeout, log: n.log, limit: ratelimit.New(10*time.Second, 2)}
+	keepWaiting := func() bool { return n.isRunning() && n.diskStalls.shouldWait() } // diskStalls is nil until Raft runs
+	n.store = consensus.NewStore(consensus.StoreConfig{Disk: n.disk, Clock: n.cfg.Host.Clock,
+		Timeout: n.cfg.WatchdogTimeout, KeepWaiting: keepWaiting, SlowWrite: n.cfg.ElectionTimeout / 4,
+		Fail: n.fail, OnSlow: slowLog.report, Logger: n.log, LogWrites: n.counters.LogWrites, TermWrites: n.counters.TermWrites})
+	slowLog.slowAfter = n.store.SlowAfter()
 }
 
 // claimDisk writes the bootstrap record of a joining node. If the disk is not open, it had no record at

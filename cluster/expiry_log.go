@@ -18,13 +18,15 @@ const expiryScanPeriod = 5 * time.Second
 
 // expiryLog logs expired locks, when they are reclaimed or when a scan finds them, whichever is first.
 type expiryLog struct {
-	log     hclog.Logger
-	limit   *ratelimit.Limiter
-	scanned atomic.Int64 // the cluster time up to which a scan has logged all deadlines
+	machine  *fsm.Machine
+	isLeader func() bool
+	log      hclog.Logger
+	limit    *ratelimit.Limiter
+	scanned  atomic.Int64 // the cluster time up to which a scan has logged all deadlines
 }
 
-func newExpiryLog(log hclog.Logger) *expiryLog {
-	return &expiryLog{log: log, limit: ratelimit.New(time.Second, 20)}
+func newExpiryLog(machine *fsm.Machine, isLeader func() bool, log hclog.Logger) *expiryLog {
+	return &expiryLog{machine: machine, isLeader: isLeader, log: log, limit: ratelimit.New(time.Second, 20)}
 }
 
 func (e *expiryLog) logEnded(ended []fsm.Lock) {
@@ -43,22 +45,22 @@ func (e *expiryLog) logIfExpired(l *fsm.Lock) {
 	}
 }
 
-// watchExpiries scans for expired locks while the node leads, until ctx is done. It uses at most 1% of the time.
-func (n *Node) watchExpiries(ctx context.Context) {
+// run scans for expired locks while the node leads, until ctx is done. It uses at most 1% of the time.
+func (e *expiryLog) run(ctx context.Context) {
 	var previous fsm.Time
 	for pause := expiryScanPeriod; wakeup.Sleep(ctx, pause); {
 		began := time.Now()
-		now := n.machine.Clock()
-		if n.leader.Load() == nil {
+		now := e.machine.Clock()
+		if !e.isLeader() {
 			// A follower stays one period behind, because the leader may fail before its next scan.
-			n.expiries.scanned.Store(int64(previous))
+			e.scanned.Store(int64(previous))
 		} else {
-			_ = n.machine.Locks(ctx, "", false, 0, func(l *fsm.Lock) { // fails only if ctx is done
+			_ = e.machine.Locks(ctx, "", false, 0, func(l *fsm.Lock) { // fails only if ctx is done
 				if l.Deadline <= now && (l.Multi == nil || l.Multi[0].Name == l.Part.Name) {
-					n.expiries.logIfExpired(l)
+					e.logIfExpired(l)
 				}
 			})
-			n.expiries.scanned.Store(int64(now))
+			e.scanned.Store(int64(now))
 		}
 		previous = now
 		pause = max(expiryScanPeriod, 100*time.Since(began))

@@ -16,7 +16,6 @@ import (
 
 	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/internal/lib/telemetry/asynclog"
-	"github.com/semanode/sema/internal/lib/wakeup"
 )
 
 // maxSilentTimeouts is the number of election timeouts without contact from the leader after which a
@@ -71,7 +70,7 @@ func (n *Node) readiness() []check {
 // liveness returns the checks whose failure requires a restart.
 func (n *Node) liveness() []check {
 	c := n.checkFatalError()
-	if n.restartUnsafe.Load() {
+	if n.directoryCheck.restartUnsafe.Load() {
 		c = check{name: c.name, note: "do not restart this node: " + c.problem}
 	}
 	return []check{c}
@@ -266,18 +265,6 @@ type commitProgress struct {
 	// firstApplied is set once the state machine has applied first. Raft's applied index cannot show that, because it
 	// includes the entries that are only queued for the state machine.
 	firstApplied atomic.Bool
-}
-
-// awaitFirstApplied sets firstApplied of n.commitProgress, unless ctx is done before. [Node.Unready] cannot make this
-// check itself, because it may read the disk.
-func (n *Node) awaitFirstApplied(ctx context.Context) {
-	progress := &n.commitProgress
-	for progress.first.Load() == 0 {
-		if n.WaitLeader(ctx) != nil || !wakeup.Sleep(ctx, readyPollPeriod) {
-			return
-		}
-	}
-	progress.firstApplied.Store(n.awaitStateMachine(ctx, progress.first.Load()))
 }
 
 // leaderCommitted records the commit index of a leader. Only one goroutine may call it.

@@ -43,7 +43,8 @@ func (l processLoad) applicationIsBusy() bool { return l.score == busyScore && l
 
 // loadMeter collects the samples. It is safe for concurrent use.
 type loadMeter struct {
-	requests atomic.Int64 // since the last sample
+	schedulerDelay func() time.Duration // nil if the load cannot be measured
+	requests       atomic.Int64         // since the last sample
 
 	mu   sync.Mutex
 	load processLoad
@@ -77,8 +78,8 @@ func (m *loadMeter) addSample(schedulerDelay time.Duration) {
 	l.sampledAt = now
 }
 
-// watchLoad samples the scheduler's delay until ctx is done.
-func (n *Node) watchLoad(ctx context.Context) {
+// run samples the scheduler's delay until ctx is done.
+func (m *loadMeter) run(ctx context.Context) {
 	ticker := time.NewTicker(loadSamplePeriod)
 	defer ticker.Stop()
 	for {
@@ -86,7 +87,7 @@ func (n *Node) watchLoad(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
-			n.load.addSample(n.cfg.Host.SchedulerDelay())
+			m.addSample(m.schedulerDelay())
 		}
 	}
 }

@@ -116,12 +116,3 @@ func (s *countedSink) Write(p []byte) (int, error) {
 	s.bytes += int64(n)
 	return n, err
 }
-
-// watchMachine shuts the node down if the state machine fails.
-func (n *Node) watchMachine(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-n.machine.Failed():
-		n.fail(n.memory.Explain(n.machine.Err()))
-	}
-}

@@ -1,17 +1,14 @@
 package cluster
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/cluster/internal/datadir"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/cluster/internal/metrics"
 )
@@ -54,31 +51,13 @@ func (n *Node) registerMetrics() error {
 
 func (n *Node) sampleMetrics() metrics.Sample {
 	current, _ := n.watcher.get()
-	peer, client, _ := n.certificateChains()
+	peer, client, _ := n.certificates.chains()
 	callBytes, callRejections := n.waits.CallMemory()
 	return metrics.Sample{
 		Leader: n.leader.Load(), HasLeader: current.ID != "", Ready: len(n.Unready()) == 0, SinceContact: n.sinceContact(),
-		Capacity: n.ownCapacity(), Access: n.memberAccess(), PeerCert: peer.FirstToExpire(), ClientCert: client.FirstToExpire(),
+		Capacity: n.capacityCheck.own(), Access: n.accessModes.all(), PeerCert: peer.FirstToExpire(), ClientCert: client.FirstToExpire(),
 		Quarantined: errors.Is(n.Err(), ErrQuarantined), CallBytes: callBytes, CallRejections: callRejections,
 		AccessFileRejected: n.accessFileRejected(),
 		StaleIssuers:       n.staleIssuers(),
-	}
-}
-
-// logSizePeriod is the interval at which the size of the log is measured.
-const logSizePeriod = 15 * time.Second
-
-// watchLogSize measures the size of the log until ctx is done. A metrics scrape cannot do that itself,
-// because it must not block on the disk.
-func (n *Node) watchLogSize(ctx context.Context) {
-	tick := time.NewTicker(logSizePeriod)
-	defer tick.Stop()
-	for {
-		n.counters.DiskBytes.Store(datadir.Size(n.cfg.DataDir))
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
 	}
 }

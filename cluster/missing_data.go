@@ -3,7 +3,10 @@ package cluster
 import (
 	"fmt"
 	"path/filepath"
+	"sync/atomic"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/semanode/sema/cluster/internal/datadir"
 )
@@ -23,54 +26,65 @@ const directoryCheckPeriod = time.Second
 // missingDataHelp refers to the manual, because the right steps depend on what a restart does to the directory.
 const missingDataHelp = `see "Missing data directory" in docs/troubleshooting.md`
 
-// watchDirectory stops the node and writes the marker if the data directory disappears. It checks once more when a
-// shutdown begins, which may be a restart, or the result of a write that failed because the directory is gone.
-func (n *Node) watchDirectory() {
+// directoryCheck stops the node and writes the marker if the data directory disappears.
+type directoryCheck struct {
+	directory string
+	stopping  <-chan struct{} // see [lifecycle]
+	closing   <-chan struct{}
+	fail      func(error)
+	log       hclog.Logger
+
+	restartUnsafe atomic.Bool // the data is missing, and no marker keeps a restart from bootstrapping a new cluster
+}
+
+// run checks the directory periodically. It checks once more when a shutdown begins, which may be a restart, or the
+// result of a write that failed because the directory is gone.
+func (c *directoryCheck) run() {
 	for stopping := false; !stopping; {
 		select {
 		case <-time.After(directoryCheckPeriod):
-		case <-n.stopping:
+		case <-c.stopping:
 			stopping = true
 		}
-		if datadir.IsMissing(n.directory) {
-			n.stopWithoutData()
+		if datadir.IsMissing(c.directory) {
+			c.stopWithoutData()
 			return
 		}
 	}
 }
 
 // stopWithoutData stops the node, and makes the first attempt to write the marker.
-func (n *Node) stopWithoutData() {
-	n.restartUnsafe.Store(true) // before the fatal error can fail a liveness check
-	record := filepath.Join(n.directory, datadir.RecordFile)
-	n.fail(fmt.Errorf("disk failed: %s no longer exists: %w; %s", record, ErrDataMissing, missingDataHelp))
-	if err := n.markDirectory(); err != nil {
-		n.log.Error("data is missing and no marker can be written: do not restart this node",
-			"directory", n.directory, "error", err, "fix", "move the data back; "+missingDataHelp)
+func (c *directoryCheck) stopWithoutData() {
+	c.restartUnsafe.Store(true) // before the fatal error can fail a liveness check
+	record := filepath.Join(c.directory, datadir.RecordFile)
+	c.fail(fmt.Errorf("disk failed: %s no longer exists: %w; %s", record, ErrDataMissing, missingDataHelp))
+	if err := c.markDirectory(); err != nil {
+		c.log.Error("data is missing and no marker can be written: do not restart this node",
+			"directory", c.directory, "error", err, "fix", "move the data back; "+missingDataHelp)
 	}
 }
 
 // markDirectory makes a restart safe. It also succeeds if the data is back.
-func (n *Node) markDirectory() error {
-	err := datadir.MarkIfMissing(n.directory)
-	n.restartUnsafe.Store(err != nil)
+func (c *directoryCheck) markDirectory() error {
+	err := datadir.MarkIfMissing(c.directory)
+	c.restartUnsafe.Store(err != nil)
 	return err
 }
 
 // awaitSafeRestart retries markDirectory until it succeeds, or until Close or Kill is called.
-func (n *Node) awaitSafeRestart() {
-	if !n.restartUnsafe.Load() {
+func (c *directoryCheck) awaitSafeRestart() {
+	if !c.restartUnsafe.Load() {
 		return
 	}
 	finished := make(chan struct{})
 	go func() { // the disk may hang
 		defer close(finished)
-		n.retryMarkDirectory()
+		c.retryMarkDirectory()
 	}()
 	select {
 	case <-finished:
 		return
-	case <-n.closing:
+	case <-c.closing:
 	}
 	select {
 	case <-finished:
@@ -79,14 +93,14 @@ func (n *Node) awaitSafeRestart() {
 }
 
 // retryMarkDirectory calls markDirectory until it succeeds. It makes a last attempt when Close or Kill is called.
-func (n *Node) retryMarkDirectory() {
+func (c *directoryCheck) retryMarkDirectory() {
 	for closing := false; !closing; {
 		select {
 		case <-time.After(directoryCheckPeriod):
-		case <-n.closing:
+		case <-c.closing:
 			closing = true
 		}
-		if n.markDirectory() == nil {
+		if c.markDirectory() == nil {
 			return
 		}
 	}

@@ -44,28 +44,3 @@ func peerConn(ctx context.Context, peers *rpcclient.Peers, to rpcclient.Peer) (*
 	rpcclient.AwaitRecovery(ctx, conn)
 	return conn, nil
 }
-
-// prunePeers closes the connections to removed members and to the old addresses of moved ones, until ctx is done. It
-// keeps the connection to the last leader, which the membership of a lagging node may lack.
-func (n *Node) prunePeers(ctx context.Context) {
-	var lastLeader rpcclient.Peer
-	for {
-		leader, leaderChanged := n.watcher.get()
-		if leader.ID != "" {
-			lastLeader = rpcclient.LeaderPeer(n.peers, leader)
-		}
-		keep := []rpcclient.Peer{lastLeader}
-		for _, s := range n.membership.others() {
-			keep = append(keep, peerOf(s))
-		}
-		if err := rpcclient.Prune(n.peers, keep); err != nil {
-			n.log.Warn("failed to close the connection to a former member", "error", err)
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-leaderChanged:
-		case <-n.members.changed:
-		}
-	}
-}

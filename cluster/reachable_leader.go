@@ -52,7 +52,7 @@ func (l *leaderLink) leaderIsSilent() bool {
 
 // leaderIgnoresPolls reports whether this node has no working connection to leader for forwarded calls, for any reason.
 //
-// pollLeader uses the connection regularly, so it detects a failure and reconnects even if no client calls. Failed
+// [leaderPoll] uses the connection regularly, so it detects a failure and reconnects even if no client calls. Failed
 // polls alone are not enough, because a busy leader lets them time out too.
 func (l *leaderLink) leaderIgnoresPolls(leader sema.Leader) bool {
 	return time.Since(l.watcher.lastResponse()) > maxPollSilence && !l.connectedTo(leader)

@@ -32,8 +32,6 @@ type lifecycle struct {
 
 	causeMu sync.Mutex // guards cause
 	cause   error      // the first error passed to fail
-
-	restartUnsafe atomic.Bool // the data is missing, and no marker keeps a restart from bootstrapping a new cluster
 }
 
 const (
@@ -140,7 +138,7 @@ func (n *Node) supervise() {
 	defer asynclog.Flush(logTimeout, n.cfg.Logger, n.cfg.AuditLogger)
 	<-n.stopping
 	n.shutdownWithinLimit()
-	n.awaitSafeRestart()
+	n.directoryCheck.awaitSafeRestart()
 }
 
 // shutdownWithinLimit calls shutdown and sets closeErr. If the shutdown must be immediate or takes too long, it stops

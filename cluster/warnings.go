@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/internal/lib/wakeup"
 )
@@ -15,8 +17,8 @@ const warningPeriod = time.Second
 // warnings returns the problems in this node's setup that could cause delays, an outage or data loss. Each names
 // its remedy, and keeps the same text for as long as it applies. Every status request calls warnings, so it must be cheap.
 func (n *Node) warnings() []string {
-	return slices.Concat(n.peersWarnings(), n.certificateWarnings(), n.loadWarnings(), n.clockTokensWarnings(),
-		n.commitStallWarnings(), n.historyWarnings())
+	return slices.Concat(n.peersWarnings(), n.certificates.warnings(), n.loadWarnings(), n.clockTokensWarnings(),
+		n.commitStalls.warnings(), n.historyWarnings())
 }
 
 // peersWarnings warns if this node would bootstrap a second cluster after losing its disk.
@@ -43,14 +45,20 @@ func (n *Node) memberWarnings() (warnings []string) {
 	return warnings
 }
 
-// logWarnings logs each warning when it appears, until ctx is done.
-func (n *Node) logWarnings(ctx context.Context) {
+// warningLog logs each warning when it appears.
+type warningLog struct {
+	warnings func() []string
+	log      hclog.Logger
+}
+
+// run looks for new warnings until ctx is done.
+func (w warningLog) run(ctx context.Context) {
 	var logged []string
 	for running := true; running; running = wakeup.Sleep(ctx, warningPeriod) {
-		current := n.warnings()
+		current := w.warnings()
 		for _, warning := range current {
 			if !slices.Contains(logged, warning) {
-				n.log.Warn(warning)
+				w.log.Warn(warning)
 			}
 		}
 		logged = current
