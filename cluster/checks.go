@@ -5,11 +5,15 @@ import (
 	"time"
 
 	"github.com/semanode/sema/cluster/internal/diskspace"
+	"github.com/semanode/sema/cluster/internal/leader"
 	"github.com/semanode/sema/internal/lib/telemetry/ratelimit"
 )
 
 // This file connects the background checks to a node. Each check is a type whose fields show all that it can touch, so
 // none holds the Node or the Config. The node keeps only the checks whose results it reads.
+
+// A job runs a check until it is finished or ctx is done.
+type job func(ctx context.Context)
 
 // assemble creates the components that need Raft. It must precede registerMetrics, because a scrape reads them.
 func (n *Node) assemble() {
@@ -30,7 +34,7 @@ func (n *Node) assemble() {
 
 // startChecks starts the checks and the other jobs that run on every node until ctx is done.
 func (n *Node) startChecks(ctx context.Context) {
-	start := func(run func(context.Context)) { n.wg.Go(func() { run(ctx) }) }
+	start := func(run job) { n.wg.Go(func() { run(ctx) }) }
 	absentTimeout := absentLeaderTimeout(n.cfg.ElectionTimeout)
 
 	start(leaderCheck{
@@ -77,6 +81,40 @@ func (n *Node) startChecks(ctx context.Context) {
 	}
 	if n.cfg.Metrics != nil && n.cfg.Host.OpenDisk == nil {
 		start(logSizeMeter{dir: n.cfg.DataDir, bytes: &n.counters.DiskBytes}.run)
+	}
+}
+
+// newFitnessChecks returns the checks that transfer leadership if this node's disk or CPU is too slow. They run from each
+// election on, even before the node serves as leader. All terms must share them, because they keep state.
+func (n *Node) newFitnessChecks() []job {
+	voters := voterPoll{n.membership, n.statuses}
+	checks := []job{
+		diskLagCheck{raft: n.raft, store: n.store, voters: voters, electionTimeout: n.cfg.ElectionTimeout,
+			handOver: n.handOver, log: n.log}.run,
+		blockedCommitsCheck{raft: n.raft, store: n.store, voters: voters, handOver: n.handOver, log: n.log}.run,
+	}
+	if n.cfg.DisableBusyTransfer || n.cfg.Host.SchedulerDelay == nil {
+		return checks
+	}
+	busy := &busyCheck{load: &n.load, membership: n.membership, statuses: n.statuses, electionTimeout: n.cfg.ElectionTimeout,
+		handOver: n.handOver, log: n.log}
+	return append(checks, busy.run)
+}
+
+// newLeaderChecks returns the checks that run while l serves its term.
+func (n *Node) newLeaderChecks(l *leader.Leader) []job {
+	b := backend{n}
+	return []job{
+		promotionCheck{raft: n.raft, membership: n.membership, committed: &n.members, identities: n.identities,
+			statuses: n.statuses, promote: b.promote}.run,
+		upgradeCheck{self: n.cfg.ID, ownLevel: n.ownLevel(), leader: l, membership: n.membership, identities: n.identities,
+			access: n.access, log: n.log, withMembership: b.withMembership, beforeRaise: n.cfg.Host.BeforeRaiseLevel}.run,
+		clockTokensCheck{wanted: n.cfg.ClockTokens, machine: n.machine, leader: l, membership: n.membership,
+			identities: n.identities, withMembership: b.withMembership, log: n.log}.run,
+		reachabilityCheck{polledByPeer: &n.polledByPeer, membership: n.membership, peers: n.peers,
+			handOver: n.handOver, log: n.log}.run,
+		func(ctx context.Context) { n.capacityCheck.run(ctx, l) },
+		n.capacity.WatchClients,
 	}
 }
 
