@@ -53,7 +53,9 @@ func (n *Node) startChecks(ctx context.Context) {
 		self: n.cfg.ID, raft: n.raft, progress: &n.commitProgress, watcher: n.watcher, absentTimeout: absentTimeout,
 		currentLeader: n.Leader, endWatches: n.watches.Interrupt,
 	}.run)
-	start(peerPruner{peers: n.peers, watcher: n.watcher, membership: n.membership, membershipChanged: n.members.changed, log: n.log}.run)
+	start(peerPruner{
+		peers: n.peers, watcher: n.watcher, membership: n.membership, membershipChanged: n.members.changed, log: n.log,
+	}.run)
 	start(machineCheck{machine: n.machine, memory: n.memory, fail: n.fail}.run)
 	start(n.store.WatchHealth)
 	whenFull := func() {

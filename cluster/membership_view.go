@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/consensus"
 )
 
-// membershipView reads Raft's membership from the perspective of this node. It cannot change the membership.
+// membershipView reads Raft's membership from the perspective of this node.
 type membershipView struct {
 	raft       *consensus.Raft
 	record     *bootstrapRecord

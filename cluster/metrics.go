@@ -55,7 +55,8 @@ func (n *Node) sampleMetrics() metrics.Sample {
 	callBytes, callRejections := n.waits.CallMemory()
 	return metrics.Sample{
 		Leader: n.leader.Load(), HasLeader: current.ID != "", Ready: len(n.Unready()) == 0, SinceContact: n.sinceContact(),
-		Capacity: n.capacityCheck.own(), Access: n.accessModes.all(), PeerCert: peer.FirstToExpire(), ClientCert: client.FirstToExpire(),
+		Capacity: n.capacityCheck.own(), Access: n.accessModes.all(),
+		PeerCert: peer.FirstToExpire(), ClientCert: client.FirstToExpire(),
 		Quarantined: errors.Is(n.Err(), ErrQuarantined), CallBytes: callBytes, CallRejections: callRejections,
 		AccessFileRejected: n.accessFileRejected(),
 		StaleIssuers:       n.staleIssuers(),

@@ -17,7 +17,7 @@ import (
 // and the name of a later member includes its own.
 //
 // Only discovery and sendJoin connect to any node at an address, each on its own connection. Others are pooled by member
-// and address. A response from discovery that is meant to describe a member must pass identityClient.verify.
+// and address. A response from discovery that is meant to describe a member must pass [identityClient.verify].
 
 // peerOf returns the peer for connections to a member.
 func peerOf(s raft.Server) rpcclient.Peer {
