@@ -20,8 +20,10 @@
 //	go PACKAGE TEST[/SUBTEST]
 //	pytest tests/FILE.py::TEST
 //	node test/FILE.test.js THE TEST'S NAME
-//	junit [spring.]CLASS#METHOD
+//	junit [PACKAGE.]CLASS#METHOD
 //	conformance DRIVER SCENARIO
+//
+// A Java package is relative to io.github.semanode, such as "spring" or "internal.runtime".
 //
 // A mutation still applies if its text occurs once, its test exists, and its replacement compiles (Go) or uses only
 // names that the code has (other languages).

@@ -1,7 +1,7 @@
 package io.github.semanode;
 
-import static io.github.semanode.Timeouts.NEVER;
-import static io.github.semanode.Timeouts.SECOND;
+import static io.github.semanode.internal.runtime.Timeouts.NEVER;
+import static io.github.semanode.internal.runtime.Timeouts.SECOND;
 
 import io.github.semanode.internal.proto.AcquireRequest;
 import io.github.semanode.internal.proto.Answer;
@@ -11,6 +11,12 @@ import io.github.semanode.internal.proto.Info;
 import io.github.semanode.internal.proto.Part;
 import io.github.semanode.internal.proto.Status;
 import io.github.semanode.internal.proto.WaitRequest;
+import io.github.semanode.internal.rpc.Attempts;
+import io.github.semanode.internal.rpc.Failure;
+import io.github.semanode.internal.rpc.Request;
+import io.github.semanode.internal.runtime.Durations;
+import io.github.semanode.internal.runtime.Loop;
+import io.github.semanode.internal.runtime.Timeouts;
 import java.util.List;
 import org.jspecify.annotations.Nullable;
 
@@ -59,7 +65,7 @@ final class AcquireCall extends Request {
     }
 
     @Override
-    Call.Builder call() {
+    protected Call.Builder call() {
         long now = loop.now();
         firstSentAt = Math.min(firstSentAt, now);
         if (!waits) {
@@ -70,17 +76,17 @@ final class AcquireCall extends Request {
     }
 
     @Override
-    boolean mayRepeat() {
+    protected boolean mayRepeat() {
         return !key.mayBeCopied();
     }
 
     @Override
-    boolean isPatient(long now) {
+    protected boolean isPatient(long now) {
         return !acquisition.isWaitOver(now);
     }
 
     @Override
-    boolean matches(Answer answer) {
+    protected boolean matches(Answer answer) {
         if (waits ? !answer.hasWait() : !answer.hasAcquire()) {
             return false;
         }
@@ -94,7 +100,7 @@ final class AcquireCall extends Request {
     }
 
     @Override
-    void received(Answer answer, long sentAt) {
+    protected void received(Answer answer, long sentAt) {
         Info info = infoOf(answer);
         if (isQueuePosition(answer)) {
             holder = answer.getWait().getHolder();
@@ -107,7 +113,7 @@ final class AcquireCall extends Request {
     }
 
     @Override
-    void failed(Failure failure) {
+    protected void failed(Failure failure) {
         finished = failure.code() == ErrorCode.ATTEMPT_FINISHED;
         acquisition.attemptFailed(this, failure);
     }

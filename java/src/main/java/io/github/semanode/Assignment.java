@@ -1,5 +1,6 @@
 package io.github.semanode;
 
+import io.github.semanode.internal.runtime.Text;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Comparator;

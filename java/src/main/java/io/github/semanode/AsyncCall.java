@@ -1,5 +1,9 @@
 package io.github.semanode;
 
+import io.github.semanode.internal.runtime.ContextLoader;
+import io.github.semanode.internal.runtime.Log;
+import io.github.semanode.internal.runtime.Text;
+import io.github.semanode.internal.runtime.Threads;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;

@@ -1,5 +1,7 @@
 package io.github.semanode;
 
+import io.github.semanode.internal.runtime.Text;
+
 /** The client was closed before the call had a result. */
 public final class ClientClosedException extends SemaException {
     private static final long serialVersionUID = 1;

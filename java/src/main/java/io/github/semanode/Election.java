@@ -1,8 +1,11 @@
 package io.github.semanode;
 
-import static io.github.semanode.Timeouts.SECOND;
+import static io.github.semanode.internal.runtime.Timeouts.SECOND;
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
+import io.github.semanode.internal.runtime.Log;
+import io.github.semanode.internal.runtime.Text;
+import io.github.semanode.internal.runtime.Timeouts;
 import java.util.Optional;
 import java.util.concurrent.CountDownLatch;
 import java.util.function.Consumer;

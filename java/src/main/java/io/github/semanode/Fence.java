@@ -2,6 +2,7 @@ package io.github.semanode;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.github.semanode.internal.runtime.Text;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;

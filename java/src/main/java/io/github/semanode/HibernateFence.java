@@ -1,5 +1,6 @@
 package io.github.semanode;
 
+import io.github.semanode.internal.runtime.Text;
 import jakarta.persistence.CacheRetrieveMode;
 import jakarta.persistence.EntityManager;
 import java.util.HashSet;

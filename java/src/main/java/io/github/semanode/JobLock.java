@@ -1,5 +1,11 @@
 package io.github.semanode;
 
+import io.github.semanode.internal.runtime.Alarm;
+import io.github.semanode.internal.runtime.Durations;
+import io.github.semanode.internal.runtime.Log;
+import io.github.semanode.internal.runtime.Loop;
+import io.github.semanode.internal.runtime.Text;
+import io.github.semanode.internal.runtime.Timeouts;
 import java.time.Duration;
 import java.util.Collections;
 import java.util.Comparator;

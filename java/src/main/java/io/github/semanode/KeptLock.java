@@ -1,5 +1,7 @@
 package io.github.semanode;
 
+import io.github.semanode.internal.runtime.Log;
+import io.github.semanode.internal.runtime.Timeouts;
 import java.util.ArrayList;
 import java.util.List;
 import org.jspecify.annotations.Nullable;

@@ -7,6 +7,12 @@ import io.github.semanode.internal.proto.ErrorCode;
 import io.github.semanode.internal.proto.GetRequest;
 import io.github.semanode.internal.proto.GetResponse;
 import io.github.semanode.internal.proto.Info;
+import io.github.semanode.internal.rpc.Failure;
+import io.github.semanode.internal.rpc.Request;
+import io.github.semanode.internal.runtime.Alarm;
+import io.github.semanode.internal.runtime.Text;
+import io.github.semanode.internal.runtime.Timeouts;
+import io.github.semanode.internal.runtime.Watchdog;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
@@ -134,7 +140,7 @@ final class Lookup implements Watchdog.Dependent {
         }
 
         @Override
-        Call.Builder call() {
+        protected Call.Builder call() {
             GetRequest.Builder get = GetRequest.newBuilder()
                     .setName(name)
                     .setStale(stale)
@@ -144,22 +150,22 @@ final class Lookup implements Watchdog.Dependent {
         }
 
         @Override
-        boolean isPatient(long now) {
+        protected boolean isPatient(long now) {
             return false;
         }
 
         @Override
-        boolean matches(Answer answer) {
+        protected boolean matches(Answer answer) {
             return answer.hasGet() && hasName(answer.getGet().getInfo(), name);
         }
 
         @Override
-        void received(Answer answer, long sentAt) {
+        protected void received(Answer answer, long sentAt) {
             addPage(answer.getGet());
         }
 
         @Override
-        void failed(Failure failure) {
+        protected void failed(Failure failure) {
             boolean free = failure.code() == ErrorCode.NOT_FOUND;
             finish(free ? null : failure.toException(name));
         }

@@ -1,5 +1,7 @@
 package io.github.semanode;
 
+import io.github.semanode.internal.runtime.Text;
+
 /** Why a holder must stop its work. */
 enum Loss {
     LAPSED("could not be renewed in time"),

@@ -1,5 +1,7 @@
 package io.github.semanode;
 
+import io.github.semanode.internal.runtime.Text;
+
 /**
  * A MySQL or MariaDB transaction would read data from before the last fenced commit. The token is still valid: roll
  * back, and retry with {@link Fence#advance} as the first statement.

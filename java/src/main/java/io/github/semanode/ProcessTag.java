@@ -2,6 +2,9 @@ package io.github.semanode;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.github.semanode.internal.config.Settings;
+import io.github.semanode.internal.config.Variables;
+import io.github.semanode.internal.runtime.Entropy;
 import java.util.function.LongPredicate;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;

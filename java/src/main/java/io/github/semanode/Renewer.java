@@ -7,6 +7,13 @@ import io.github.semanode.internal.proto.Cutoff;
 import io.github.semanode.internal.proto.CutoffReason;
 import io.github.semanode.internal.proto.Info;
 import io.github.semanode.internal.proto.TouchRequest;
+import io.github.semanode.internal.rpc.Attempts;
+import io.github.semanode.internal.rpc.Failure;
+import io.github.semanode.internal.rpc.Request;
+import io.github.semanode.internal.runtime.Alarm;
+import io.github.semanode.internal.runtime.Durations;
+import io.github.semanode.internal.runtime.Text;
+import io.github.semanode.internal.runtime.Timeouts;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.function.Consumer;
@@ -225,7 +232,7 @@ final class Renewer {
         }
 
         @Override
-        Call.Builder call() {
+        protected Call.Builder call() {
             TouchRequest.Builder touch = TouchRequest.newBuilder()
                     .setName(options.name())
                     .setToken(grant.getToken())
@@ -234,23 +241,23 @@ final class Renewer {
         }
 
         @Override
-        long patience(long now) {
+        protected long patience(long now) {
             return Timeouts.switchTime(options.usableTtl());
         }
 
         @Override
-        boolean matches(Answer answer) {
+        protected boolean matches(Answer answer) {
             Info info = answer.getTouch().getInfo();
             return answer.hasTouch() && info.getToken() == grant.getToken() && hasName(info, options.name());
         }
 
         @Override
-        void received(Answer answer, long sentAt) {
+        protected void received(Answer answer, long sentAt) {
             renewed(this, answer.getTouch().getInfo(), sentAt);
         }
 
         @Override
-        void failed(Failure notHeld) {
+        protected void failed(Failure notHeld) {
             rejected(notHeld.detail().getCutoff());
         }
     }

@@ -4,6 +4,9 @@ import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
 import com.google.protobuf.Timestamp;
 import io.github.semanode.internal.proto.Info;
+import io.github.semanode.internal.runtime.Durations;
+import io.github.semanode.internal.runtime.Text;
+import io.github.semanode.internal.runtime.Timeouts;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.List;

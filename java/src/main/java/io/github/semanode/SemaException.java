@@ -1,5 +1,6 @@
 package io.github.semanode;
 
+import io.github.semanode.internal.config.Secrets;
 import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 

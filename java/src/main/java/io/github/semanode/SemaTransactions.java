@@ -1,5 +1,7 @@
 package io.github.semanode;
 
+import io.github.semanode.internal.runtime.Log;
+import io.github.semanode.internal.runtime.Text;
 import java.util.List;
 import java.util.Objects;
 import org.springframework.transaction.IllegalTransactionStateException;

@@ -1,5 +1,16 @@
 package io.github.semanode;
 
+import io.github.semanode.internal.config.Settings;
+import io.github.semanode.internal.rpc.Attempts;
+import io.github.semanode.internal.rpc.CallStream;
+import io.github.semanode.internal.rpc.Cluster;
+import io.github.semanode.internal.runtime.Alarm;
+import io.github.semanode.internal.runtime.Clock;
+import io.github.semanode.internal.runtime.Loop;
+import io.github.semanode.internal.runtime.Text;
+import io.github.semanode.internal.runtime.Threads;
+import io.github.semanode.internal.runtime.Timeouts;
+import io.github.semanode.internal.runtime.Watchdog;
 import java.util.HashMap;
 import java.util.LinkedHashSet;
 import java.util.List;

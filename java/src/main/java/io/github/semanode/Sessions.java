@@ -1,5 +1,10 @@
 package io.github.semanode;
 
+import io.github.semanode.internal.config.Settings;
+import io.github.semanode.internal.runtime.Clock;
+import io.github.semanode.internal.runtime.Threads;
+import io.github.semanode.internal.runtime.Watchdog;
+
 /**
  * The successive sessions of one client. It is safe for concurrent use.
  *

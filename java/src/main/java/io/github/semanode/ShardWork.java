@@ -1,5 +1,8 @@
 package io.github.semanode;
 
+import io.github.semanode.internal.runtime.Log;
+import io.github.semanode.internal.runtime.Text;
+import io.github.semanode.internal.runtime.Timeouts;
 import org.jspecify.annotations.Nullable;
 
 /** The calls of a worker's task for one shard. It warns about a call that continues after its notification. */

@@ -2,6 +2,9 @@ package io.github.semanode;
 
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
+import io.github.semanode.internal.runtime.Log;
+import io.github.semanode.internal.runtime.Text;
+import io.github.semanode.internal.runtime.Timeouts;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;

@@ -2,6 +2,7 @@ package io.github.semanode;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.github.semanode.internal.runtime.Text;
 import java.util.Arrays;
 import java.util.Collection;
 import java.util.Comparator;

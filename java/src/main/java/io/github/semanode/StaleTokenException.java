@@ -1,5 +1,7 @@
 package io.github.semanode;
 
+import io.github.semanode.internal.runtime.Text;
+
 /** The database has a higher token than the lock's. Roll back, and acquire the lock again before a retry. */
 public final class StaleTokenException extends LockLostException {
     private static final long serialVersionUID = 1;

@@ -1,5 +1,8 @@
 package io.github.semanode;
 
+import io.github.semanode.internal.runtime.InterruptScope;
+import io.github.semanode.internal.runtime.Text;
+import io.github.semanode.internal.runtime.Timeouts;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;

@@ -8,6 +8,13 @@ import io.github.semanode.internal.proto.ErrorCode;
 import io.github.semanode.internal.proto.Info;
 import io.github.semanode.internal.proto.ReleaseRequest;
 import io.github.semanode.internal.proto.TouchRequest;
+import io.github.semanode.internal.rpc.Failure;
+import io.github.semanode.internal.rpc.Request;
+import io.github.semanode.internal.runtime.Alarm;
+import io.github.semanode.internal.runtime.Durations;
+import io.github.semanode.internal.runtime.Text;
+import io.github.semanode.internal.runtime.Timeouts;
+import io.github.semanode.internal.runtime.Watchdog;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -81,7 +88,7 @@ final class TokenCall extends Request implements Session.FinalCall, Watchdog.Dep
     }
 
     @Override
-    Call.Builder call() {
+    protected Call.Builder call() {
         Call.Builder call = newCall(Timeouts.OPEN_TRY);
         return switch (operation) {
             case TOUCH -> call.setTouch(TouchRequest.newBuilder().setName(name).setToken(token));
@@ -91,12 +98,12 @@ final class TokenCall extends Request implements Session.FinalCall, Watchdog.Dep
     }
 
     @Override
-    boolean isPatient(long now) {
+    protected boolean isPatient(long now) {
         return false;
     }
 
     @Override
-    boolean matches(Answer answer) {
+    protected boolean matches(Answer answer) {
         Info info = answer.getTouch().getInfo();
         return switch (operation) {
             case TOUCH -> answer.hasTouch() && info.getToken() == token && hasName(info, name);
@@ -105,7 +112,7 @@ final class TokenCall extends Request implements Session.FinalCall, Watchdog.Dep
     }
 
     @Override
-    void received(Answer answer, long sentAt) {
+    protected void received(Answer answer, long sentAt) {
         switch (operation) {
             case TOUCH -> renewed(answer.getTouch().getInfo());
             case RELEASE -> finishRelease(answer.getRelease().getReleased());
@@ -113,7 +120,7 @@ final class TokenCall extends Request implements Session.FinalCall, Watchdog.Dep
     }
 
     @Override
-    void failed(Failure failure) {
+    protected void failed(Failure failure) {
         if (failure.code() == ErrorCode.NOT_HELD) {
             notHeld(failure.detail().getCutoff());
             return;

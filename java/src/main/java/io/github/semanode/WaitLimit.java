@@ -1,7 +1,9 @@
 package io.github.semanode;
 
-import static io.github.semanode.Timeouts.NEVER;
-import static io.github.semanode.Timeouts.SECOND;
+import static io.github.semanode.internal.runtime.Timeouts.NEVER;
+import static io.github.semanode.internal.runtime.Timeouts.SECOND;
+
+import io.github.semanode.internal.runtime.Timeouts;
 
 /**
  * How long an acquire may wait in the queue.

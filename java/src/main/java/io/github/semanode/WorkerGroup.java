@@ -2,6 +2,10 @@ package io.github.semanode;
 
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
+import io.github.semanode.internal.runtime.Entropy;
+import io.github.semanode.internal.runtime.Loop;
+import io.github.semanode.internal.runtime.Text;
+import io.github.semanode.internal.runtime.Timeouts;
 import java.util.HashSet;
 import java.util.HexFormat;
 import java.util.List;

@@ -36,14 +36,16 @@ package io.github.semanode;
 
 import org.jspecify.annotations.NullMarked;
 
-// The classes that are not public form four layers. Each uses only those below it.
+// The client has five layers. Each uses only those below it. The first two are the classes of this package that are not
+// public.
 //
-//   Callers      RunningBlock, EnclosingTransaction, KeptLock, ThreadHolds, AsyncCall and Handoff run on the program's
-//                threads.
-//   Locks        Acquisition, Renewer and Release are the steps in the life of a lock, and Lookup reads one.
-//                Session owns them, and Sessions replaces a session that has failed.
-//   Retries      Request is the retry policy of all calls. Cluster selects a connection for each try.
-//   Transport    Node, Connection, CallStream and UnaryGet carry tries to one node.
+//   Callers           RunningBlock, EnclosingTransaction, KeptLock, ThreadHolds, AsyncCall and Handoff run on the
+//                     program's threads.
+//   Locks             Acquisition, Renewer and Release are the steps in the life of a lock, and Lookup reads one.
+//                     Session owns them, and Sessions replaces a session that has failed.
+//   internal.rpc      Retries, the choice of a node, and the connections.
+//   internal.config   Endpoints, the access token and TLS.
+//   internal.runtime  Threads, time and logging.
 //
-// The lower three layers are confined to the thread of Loop, and therefore have no locks. Lease and Watchdog are the
-// only state that they share with callers.
+// The classes of Locks and of internal.rpc are confined to the thread of Loop, and therefore have no locks. Lease and
+// Watchdog are the only state that they share with callers.

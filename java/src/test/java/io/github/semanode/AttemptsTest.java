@@ -10,6 +10,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.protobuf.ByteString;
 import io.github.semanode.internal.proto.Attempt;
+import io.github.semanode.internal.rpc.Attempts;
+import io.github.semanode.internal.runtime.Clock;
 import java.util.ArrayList;
 import java.util.List;
 import org.junit.jupiter.api.Test;

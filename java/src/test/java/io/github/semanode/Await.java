@@ -4,12 +4,12 @@ import java.time.Duration;
 import java.util.concurrent.Callable;
 
 /** Waits for a condition. The limit only ends a test that would hang, so it is generous. */
-final class Await {
+public final class Await {
     static final Duration LIMIT = Duration.ofSeconds(Long.getLong("sema.test.limit", 90));
 
     private Await() {}
 
-    static void until(String description, Callable<Boolean> condition) {
+    public static void until(String description, Callable<Boolean> condition) {
         long start = System.nanoTime();
         try {
             for (long pause = 1; !condition.call(); pause = Math.min(2 * pause, 100)) {

@@ -11,6 +11,8 @@ import io.github.semanode.internal.proto.ExchangeRequest;
 import io.github.semanode.internal.proto.ExchangeResponse;
 import io.github.semanode.internal.proto.GetRequest;
 import io.github.semanode.internal.proto.GetResponse;
+import io.github.semanode.internal.rpc.Failure;
+import io.github.semanode.internal.rpc.UnaryGet;
 import io.grpc.ConnectivityState;
 import io.grpc.Grpc;
 import io.grpc.InternalChannelz;

@@ -2,6 +2,7 @@ package io.github.semanode;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.github.semanode.internal.runtime.Timeouts;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.concurrent.CountDownLatch;

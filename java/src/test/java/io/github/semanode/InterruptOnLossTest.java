@@ -8,6 +8,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.github.semanode.internal.proto.Cutoff;
 import io.github.semanode.internal.proto.CutoffReason;
+import io.github.semanode.internal.runtime.Text;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.AfterEach;

@@ -2,6 +2,9 @@ package io.github.semanode;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.github.semanode.internal.runtime.Clock;
+import io.github.semanode.internal.runtime.Interrupt;
+import io.github.semanode.internal.runtime.Timeouts;
 import java.util.ArrayList;
 import java.util.List;
 import org.junit.jupiter.params.ParameterizedTest;

@@ -7,6 +7,8 @@ import static java.time.Duration.ZERO;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.semanode.internal.proto.ErrorCode;
+import io.github.semanode.internal.runtime.Durations;
+import io.github.semanode.internal.runtime.Text;
 import java.time.Duration;
 import java.time.Instant;
 import net.javacrumbs.shedlock.core.LockConfiguration;

@@ -12,6 +12,7 @@ import static org.springframework.transaction.TransactionDefinition.PROPAGATION_
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_SUPPORTS;
 import static org.springframework.transaction.support.TransactionSynchronizationManager.registerSynchronization;
 
+import io.github.semanode.internal.runtime.Text;
 import java.io.IOException;
 import java.time.Duration;
 import java.time.Instant;

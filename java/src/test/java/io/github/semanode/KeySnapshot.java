@@ -1,6 +1,7 @@
 package io.github.semanode;
 
 import com.google.protobuf.ByteString;
+import io.github.semanode.internal.rpc.Attempts;
 import java.lang.reflect.Field;
 
 /** The idempotency keys of an idle client, as a snapshot of its process would contain them. */

@@ -1,10 +1,10 @@
 package io.github.semanode;
 
-import static io.github.semanode.Timeouts.MILLISECOND;
 import static io.github.semanode.internal.proto.Call.RequestCase.ACQUIRE;
 import static io.github.semanode.internal.proto.Call.RequestCase.RELEASE;
 import static io.github.semanode.internal.proto.Call.RequestCase.TOUCH;
 import static io.github.semanode.internal.proto.Call.RequestCase.WAIT;
+import static io.github.semanode.internal.runtime.Timeouts.MILLISECOND;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
@@ -12,6 +12,7 @@ import com.google.protobuf.Timestamp;
 import io.github.semanode.internal.proto.Cutoff;
 import io.github.semanode.internal.proto.CutoffReason;
 import io.github.semanode.internal.proto.ErrorCode;
+import io.github.semanode.internal.runtime.Timeouts;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Semaphore;

@@ -2,6 +2,7 @@ package io.github.semanode;
 
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import io.github.semanode.internal.runtime.Text;
 import java.time.Duration;
 import org.junit.jupiter.api.Test;
 

@@ -5,6 +5,7 @@ import static io.github.semanode.internal.proto.Call.RequestCase.WAIT;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.semanode.internal.proto.ErrorCode;
+import io.github.semanode.internal.rpc.Connection;
 import java.util.List;
 import org.junit.jupiter.api.Test;
 

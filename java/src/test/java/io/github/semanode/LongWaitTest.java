@@ -10,6 +10,7 @@ import io.github.semanode.internal.proto.ErrorCode;
 import io.github.semanode.internal.proto.GetResponse;
 import io.github.semanode.internal.proto.Info;
 import io.github.semanode.internal.proto.Sharing;
+import io.github.semanode.internal.runtime.Text;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;

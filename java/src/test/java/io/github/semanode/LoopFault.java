@@ -1,5 +1,7 @@
 package io.github.semanode;
 
+import io.github.semanode.internal.runtime.Loop;
+
 /** The ways in which a client's loop fails. */
 enum LoopFault {
     SUBMITTED_TASK,

@@ -6,6 +6,8 @@ import io.github.semanode.internal.proto.ErrorCode;
 import io.github.semanode.internal.proto.ExchangeRequest;
 import io.github.semanode.internal.proto.ExchangeResponse;
 import io.github.semanode.internal.proto.ReleaseRequest;
+import io.github.semanode.internal.rpc.Failure;
+import io.github.semanode.internal.rpc.Request;
 import io.grpc.CallOptions;
 import io.grpc.ClientCall;
 import io.grpc.ManagedChannel;

@@ -1,13 +1,15 @@
 package io.github.semanode;
 
-import static io.github.semanode.Timeouts.MILLISECOND;
+import static io.github.semanode.internal.runtime.Timeouts.MILLISECOND;
 
+import io.github.semanode.internal.runtime.Clock;
+import io.github.semanode.internal.runtime.Loop;
 import java.time.Duration;
 import java.util.OptionalLong;
 import java.util.concurrent.CountDownLatch;
 
 /** Clocks that a test moves. Numbers are milliseconds. */
-final class ManualClock implements Clock.Source {
+public final class ManualClock implements Clock.Source {
     private static final int SLOWDOWN = 10;
 
     private final boolean running;
@@ -22,7 +24,7 @@ final class ManualClock implements Clock.Source {
     }
 
     /** Returns clocks that move only when the test moves them. */
-    static ManualClock stopped() {
+    public static ManualClock stopped() {
         return new ManualClock(false);
     }
 

@@ -7,7 +7,7 @@ import java.util.ArrayList;
 import java.util.List;
 
 /** A directory with a CA, in which semanode and openssl create certificates and tokens. */
-record Pki(Path dir) {
+public record Pki(Path dir) {
     /** Creates ca.pem and ca-key.pem. */
     static Pki create(Path dir) throws Exception {
         Pki pki = new Pki(dir);
@@ -19,7 +19,7 @@ record Pki(Path dir) {
         return dir.resolve(name);
     }
 
-    Path certificate(String name) {
+    public Path certificate(String name) {
         return file(name + ".pem");
     }
 
@@ -38,12 +38,12 @@ record Pki(Path dir) {
         return Files.readString(file(name + ".token")).strip();
     }
 
-    void openssl(String arguments) throws Exception {
+    public void openssl(String arguments) throws Exception {
         run("openssl", arguments);
     }
 
     /** Issues NAME.pem for the existing key NAME-key.pem, with further options of "openssl req". */
-    void issue(String name, String issuer, String options) throws Exception {
+    public void issue(String name, String issuer, String options) throws Exception {
         openssl(
                 "req -x509 -config /dev/null -subj /CN=%1$s -key %1$s-key.pem -out %1$s.pem -CA %2$s.pem -CAkey %2$s-key.pem %3$s"
                         .formatted(name, issuer, options));

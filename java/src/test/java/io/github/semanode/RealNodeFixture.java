@@ -2,6 +2,7 @@ package io.github.semanode;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.github.semanode.internal.runtime.Loop;
 import java.time.Duration;
 import org.junit.jupiter.api.AutoClose;
 

@@ -3,6 +3,10 @@ package io.github.semanode;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIOException;
 
+import io.github.semanode.internal.config.Endpoint;
+import io.github.semanode.internal.config.IpAddresses;
+import io.github.semanode.internal.config.Settings;
+import io.github.semanode.internal.rpc.Dialer;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.net.Socket;

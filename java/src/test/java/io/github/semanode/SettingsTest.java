@@ -5,6 +5,10 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 
 import com.google.gson.Gson;
+import io.github.semanode.internal.config.Endpoint;
+import io.github.semanode.internal.config.ServerName;
+import io.github.semanode.internal.config.Settings;
+import io.github.semanode.internal.runtime.Text;
 import java.nio.charset.Charset;
 import java.nio.file.Files;
 import java.nio.file.Path;

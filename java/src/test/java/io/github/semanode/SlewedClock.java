@@ -1,5 +1,6 @@
 package io.github.semanode;
 
+import io.github.semanode.internal.runtime.Clock;
 import java.util.OptionalLong;
 
 /** The system's clocks as NTP would slow them. It slews all of them alike. */

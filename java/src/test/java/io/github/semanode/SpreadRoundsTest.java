@@ -15,6 +15,7 @@ import io.github.semanode.internal.proto.Info;
 import io.github.semanode.internal.proto.Part;
 import io.github.semanode.internal.proto.Sharing;
 import io.github.semanode.internal.proto.Terms;
+import io.github.semanode.internal.runtime.Text;
 import java.time.Duration;
 import java.util.List;
 import java.util.Set;

@@ -7,6 +7,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.junit.jupiter.api.parallel.ExecutionMode.CONCURRENT;
 
+import io.github.semanode.internal.runtime.Watchdog;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayList;

@@ -4,6 +4,7 @@ import static io.github.semanode.internal.proto.Call.RequestCase.WAIT;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.semanode.internal.proto.ErrorCode;
+import io.github.semanode.internal.runtime.Text;
 import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.AutoClose;

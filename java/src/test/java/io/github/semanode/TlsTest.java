@@ -6,6 +6,17 @@ import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 import static org.junit.jupiter.api.TestInstance.Lifecycle.PER_CLASS;
 
 import com.google.protobuf.Empty;
+import io.github.semanode.internal.config.ClientCertificate;
+import io.github.semanode.internal.config.CredentialFile;
+import io.github.semanode.internal.config.Credentials;
+import io.github.semanode.internal.config.Endpoint;
+import io.github.semanode.internal.config.IpAddresses;
+import io.github.semanode.internal.config.Pem;
+import io.github.semanode.internal.config.ServerName;
+import io.github.semanode.internal.config.Settings;
+import io.github.semanode.internal.config.Tls;
+import io.github.semanode.internal.rpc.ConnectionErrors;
+import io.github.semanode.internal.rpc.Dialer;
 import io.grpc.CallOptions;
 import io.grpc.ClientCall;
 import io.grpc.Metadata;

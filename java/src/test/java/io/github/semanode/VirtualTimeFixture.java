@@ -5,6 +5,7 @@ import static java.util.concurrent.TimeUnit.MILLISECONDS;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.semanode.internal.proto.Call.RequestCase;
+import io.github.semanode.internal.runtime.Loop;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Queue;
