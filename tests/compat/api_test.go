@@ -108,10 +108,15 @@ func TestJavaAPI(t *testing.T) {
 	// Only the class path of the tests has Hibernate, which programs provide themselves.
 	libraries := readText(t, "../../java/target/test.classpath")
 	oldLibraries := readText(t, previous.path(t, "java/target/runtime.classpath")) + ":" + libraries
+	oldJar := previous.path(t, "java/target/semanode.jar")
+	newJar := current.path(t, "java/target/semanode.jar")
+	// In 24a90669, Tls.Sources is a public member of a package-private interface, so no program can name it.
+	const excluded = "io.github.semanode.internal;io.github.semanode.Tls$Sources"
+	// Each jar is also on its class path, where japicmp finds the excluded classes that other classes extend.
 	japicmp := exec.Command("java", "-XX:TieredStopAtLevel=1", "-cp", tool, "japicmp.JApiCmp",
-		"--old", previous.path(t, "java/target/semanode.jar"), "--old-classpath", oldLibraries,
-		"--new", current.path(t, "java/target/semanode.jar"), "--new-classpath", libraries,
-		"--exclude", "io.github.semanode.internal", "--only-modified",
+		"--old", oldJar, "--old-classpath", oldJar+":"+oldLibraries,
+		"--new", newJar, "--new-classpath", newJar+":"+libraries,
+		"--exclude", excluded, "--only-modified",
 		"--error-on-binary-incompatibility", "--error-on-source-incompatibility")
 	const markedAsIncompatible = `[-+*=]{3}[!*] .*`
 	javaAPI.expectExactly(t, reportedBy(t, japicmp, markedAsIncompatible))
