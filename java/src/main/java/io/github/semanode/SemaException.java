@@ -13,13 +13,13 @@ public class SemaException extends RuntimeException {
 
     /** Creates an exception for the given lock, or for none if the name is null. */
     public SemaException(String message, @Nullable String lockName) {
-        super(Secrets.hideJwts(message));
-        this.lockName = Secrets.hideJwts(lockName);
+        super(Secrets.hideTokens(message));
+        this.lockName = Secrets.hideTokens(lockName);
     }
 
     /** Creates an exception that has a cause and concerns no particular lock. */
     public SemaException(String message, Throwable cause) {
-        super(Secrets.hideJwts(message), cause);
+        super(Secrets.hideTokens(message), cause);
         this.lockName = null;
     }
 

@@ -189,6 +189,15 @@ class SettingsTest {
     }
 
     @Test
+    void exceptionHidesStaticTokenButNoOrdinaryName() {
+        var hiding = new InvalidRequestException("lock " + TOKEN + ": invalid", TOKEN);
+        assertThat(hiding).hasMessage("lock (not shown): invalid");
+        assertThat(hiding.lockName()).contains("(not shown)");
+        String name = "sema_" + "name".repeat(12);
+        assertThat(new InvalidRequestException("invalid", name).lockName()).contains(name);
+    }
+
+    @Test
     void neverShowsSecrets() {
         builder.token(TOKEN + "!");
         assertInvalid("token does not contain an access token");

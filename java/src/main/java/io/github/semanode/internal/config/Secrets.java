@@ -13,6 +13,8 @@ public final class Secrets {
     private static final Pattern MISPLACED_JWT = Pattern.compile(JWT_HEADER_AND_CLAIMS + "(\\.[\\w-]*)?");
     /** It also matches most of a token, but not a long name such as those of Docker Compose, which has no capitals. */
     private static final Pattern MISPLACED_TOKEN = Pattern.compile("sema_(?=[\\w-]*[A-Z])[\\w-]{32}");
+    /** It matches only a whole static token, so that an exception keeps the name of an ordinary lock. */
+    private static final Pattern HIDDEN = Pattern.compile("sema_(?=[\\w-]{0,47}[A-Z])[\\w-]{48}|" + MISPLACED_JWT);
 
     private Secrets() {}
 
@@ -26,9 +28,9 @@ public final class Secrets {
         return token;
     }
 
-    /** Returns a message without the JWTs in it, such as one that was passed as the name of a lock. */
-    public static @Nullable String hideJwts(@Nullable String message) {
-        return message == null ? null : MISPLACED_JWT.matcher(message).replaceAll("(not shown)");
+    /** Returns a message without the access tokens and JWTs in it, such as one that was passed as the name of a lock. */
+    public static @Nullable String hideTokens(@Nullable String message) {
+        return message == null ? null : HIDDEN.matcher(message).replaceAll("(not shown)");
     }
 
     /** Throws if a setting that messages may show contains a secret. */
