@@ -14,7 +14,6 @@ const COMPILED_ELSEWHERE = [
   "docs/clients/typescript.md", // package.test.js
   "docs/guides/scheduled-jobs.md", // package.test.js
   "docs/guides/fencing-drivers.md", // layers/types.test.js
-  "docs/guides/web.md", // its blocks are excerpts of examples/web/express
 ];
 
 for (const [page, contexts] of Object.entries(CONTEXTS)) {
