@@ -25,9 +25,9 @@ var (
 	taughtPackages = []string{module + "/cluster", module + "/semaslog", module + "/sematest", module + "/testcluster",
 		module + "/transport/tlsfiles"}
 
-	// reachedNames are what the documented cluster.ReadBackup takes and returns, from packages that are not meant for
+	// reachedNames are what the documented cluster.ReadBackup takes, from a package that is not meant for
 	// applications. The expression matches the start of a line of apidiff.
-	reachedNames = regexp.MustCompile("^" + module + `/(fsm: (New|Machine): )`)
+	reachedNames = regexp.MustCompile("^" + module + `/fsm: (New|Machine): `)
 )
 
 // changedName matches the last identifier of the subject in a message of apidiff, such as "(*Node).Close: removed".

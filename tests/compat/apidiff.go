@@ -41,6 +41,8 @@ func main() {
 	adoptMovedTypes(before, after)
 	adoptInternalTypes(before)
 	adoptInternalTypes(after)
+	dropInternalPaths(before)
+	dropInternalPaths(after)
 	for _, change := range incompatible(before, after) {
 		fmt.Println(change)
 	}
@@ -193,6 +195,21 @@ func adoptInternalTypes(public map[string]*types.Package) {
 			if field.Exported() && field.Embedded() {
 				// The name must be unexported, or apidiff would expect to find it in the package's scope.
 				adopt(typ, obj.Pkg(), "embedded "+obj.Name()+"."+field.Name())
+			}
+		}
+	}
+}
+
+// dropInternalPaths identifies the remaining internal types by the name of their package instead of its path. Programs
+// cannot import such a package, so it may move.
+func dropInternalPaths(public map[string]*types.Package) {
+	for _, pkg := range public {
+		for _, imported := range pkg.Imports() {
+			withoutPath := types.NewPackage("internal/"+imported.Name(), imported.Name())
+			for _, name := range imported.Scope().Names() {
+				if declaresType(imported, name) {
+					adopt(imported.Scope().Lookup(name).Type(), withoutPath, name)
+				}
 			}
 		}
 	}

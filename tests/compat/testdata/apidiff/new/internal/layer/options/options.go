@@ -1,0 +1,7 @@
+// Package options has another path in each version.
+package options
+
+type (
+	Kept  struct{}
+	Other struct{}
+)

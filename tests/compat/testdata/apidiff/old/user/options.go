@@ -1,0 +1,7 @@
+package user
+
+import "sample/internal/options"
+
+func SameOptions(options.Kept) {}
+
+func ChangedOptions(options.Kept) {}
