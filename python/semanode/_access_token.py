@@ -2,14 +2,10 @@
 
 import re
 
-_MAX_LENGTH = 8192
-_WHOLE = re.compile(r"sema_[\w-]{48}|eyJ[\w-]{8,}\.eyJ[\w-]{8,}\.[\w-]+", re.ASCII)
+MAX_LENGTH = 8192
+WHOLE = re.compile(r"sema_[\w-]{48}|eyJ[\w-]{8,}\.eyJ[\w-]{8,}\.[\w-]+", re.ASCII)
 _IN_TEXT = re.compile(r"sema_(?=[\w-]{0,47}[A-Z])[\w-]{48}|eyJ[\w-]{8,}\.eyJ[\w-]{8,}(\.[\w-]*)?", re.ASCII)
 """It also matches a truncated JWT, but not a long name without capitals."""
-
-
-def is_token(text: str) -> bool:
-    return len(text) <= _MAX_LENGTH and bool(_WHOLE.fullmatch(text))
 
 
 def occurs_in(text: str) -> bool:
