@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -30,11 +29,11 @@ func TestDocumentedCommands(t *testing.T) {
 	dockertest.Docker(t, "cp", sh.container("n1")+":/semanode", sh.dir)
 	onHost := sh.docCommands("Connect from the host")
 	sh.wantOutput("holding the lock", onHost)
-	lastToken := sh.runJobs()
+	sh.runJobs()
 
 	_, common, _ := strings.Cut(docpage.Commands(t, "../../docs/clients/cli.md", "Common commands")[0], "\n\n") // drop the lines that set the addresses
 	sh.run(`printf '#!/bin/sh\necho "$0 has run"\n' | tee backup.sh >export.sh; chmod +x backup.sh export.sh`)
-	acquired := fmt.Sprint("--token ", lastToken+4) // onHost and the two scripts take a token each before the acquire
+	const acquired = `--token "$(semanode get nightly-backup | sed -n 's/^token: *//p')"`
 	sh.wantOutput("./backup.sh has run\n./export.sh has run\n", onHost+strings.Replace(common, "--token 1799156798482913", acquired, 1))
 
 	sh.run(onHost + "semanode acquire kept --owner accounting --timeout 1h")
@@ -75,16 +74,12 @@ func TestDocumentedCommands(t *testing.T) {
 	}
 }
 
-// runJobs checks that the documented jobs get clock tokens, and returns the last one.
-func (sh shell) runJobs() uint64 {
+// runJobs checks that the documented jobs get clock tokens.
+func (sh shell) runJobs() {
 	out := sh.run(sh.docCommands("Run a job in a container"))
-	match := regexp.MustCompile(`backing up under token \d{16}\nunder token (\d{16})\n`).FindStringSubmatch(out)
-	if match == nil {
+	if !regexp.MustCompile(`backing up under token \d{16}\nunder token \d{16}\n`).MatchString(out) {
 		sh.Fatalf("the jobs printed\n%s\nwant two clock tokens", out)
 	}
-	token, err := strconv.ParseUint(match[1], 10, 64)
-	testutil.Must(sh, err)
-	return token
 }
 
 // restoreFromSurvivor loses two volumes, and checks that a lock which is newer than the last backup survives.
