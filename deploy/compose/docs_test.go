@@ -33,7 +33,7 @@ func TestDocumentedCommands(t *testing.T) {
 
 	_, common, _ := strings.Cut(docpage.Commands(t, "../../docs/clients/cli.md", "Common commands")[0], "\n\n") // drop the lines that set the addresses
 	sh.run(`printf '#!/bin/sh\necho "$0 has run"\n' | tee backup.sh >export.sh; chmod +x backup.sh export.sh`)
-	const acquired = `--token "$(semanode get nightly-backup | sed -n 's/^token: *//p')"`
+	const acquired = `--token "$(semanode get nightly-backup | sed -n 's/.*token: *//p')"`
 	sh.wantOutput("./backup.sh has run\n./export.sh has run\n", onHost+strings.Replace(common, "--token 1799156798482913", acquired, 1))
 
 	sh.run(onHost + "semanode acquire kept --owner accounting --timeout 1h")
