@@ -8,7 +8,7 @@ from typing import Any
 from unittest import mock
 
 import pytest
-from virtual import NEVER, FakeNode, connected, in_virtual_time, success
+from virtual import NEVER, FakeNode, connected, in_virtual_time, now, success
 
 import semanode
 from semanode._backend import Attempt, Request
@@ -84,11 +84,30 @@ async def test_new_acquire_outlasts_one_rejecting_node_during_an_election(wait: 
         await backend.acquire(REQUEST, Attempt("c", 1, 1), wait)
 
 
+@pytest.mark.parametrize(
+    "failure", [(0, 502, b"bad gateway"), (0, 0, {}), (NEVER, 200, {})], ids=["proxy", "dropped", "frozen"]
+)
 @in_virtual_time
-async def test_frozen_node_does_not_hide_a_rejection() -> None:
+async def test_waiter_outlasts_one_rejecting_node_while_the_others_fail(failure: Any) -> None:
+    """Motivation: a node that has received the request may still accept the credentials, or grant the lock."""
+    recovering = [FakeNode(lambda *_: failure if now() < 15 else success(0), leader="other") for _ in range(2)]
+    async with connected(*recovering, rejecting("UNAUTHENTICATED")) as backend:
+        await backend.acquire(REQUEST, Attempt("c", 1, 1), 30)
+
+
+@in_virtual_time
+async def test_frozen_minority_does_not_hide_a_rejection() -> None:
+    frozen = FakeNode(lambda *_: (NEVER, 200, {}), leader="other")
+    async with connected(frozen, rejecting("UNAUTHENTICATED"), rejecting("UNAUTHENTICATED")) as backend:
+        with pytest.raises(semanode.Unauthenticated):
+            await backend.get("a", 0)
+
+
+@in_virtual_time
+async def test_outage_error_includes_the_rejection() -> None:
     frozen = FakeNode(lambda *_: (NEVER, 200, {}), leader="other")
     async with connected(rejecting("UNAUTHENTICATED"), frozen) as backend:
-        with pytest.raises(semanode.Unauthenticated):
+        with pytest.raises(semanode.Unavailable, match="unknown access token"):
             await backend.get("a", 0)
 
 

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { inspect } from "node:util";
 import { Client, InvalidRequestError, UnauthenticatedError } from "../dist/esm/index.js";
 import { decodeToken } from "../dist/esm/settings.js";
-import { failure, grant, inTurn, mockNode } from "./mock.js";
+import { disconnect, failure, grant, inTurn, mockNode } from "./mock.js";
 
 const JWT = `eyJhbGciOiJFUzI1NiJ9.eyJzdWIiOiJhcGkifQ.${"Ab3-".repeat(20)}`;
 const reject = () => failure(401, "UNAUTHENTICATED");
@@ -41,6 +41,18 @@ test("a new acquire outlasts one rejecting node during an election", async (t) =
   assert.equal(await client.withLock("a", work), "done");
 });
 
+const failures = { "a proxy's error": () => [502, "bad gateway"], "no response": disconnect };
+for (const [kind, fail] of Object.entries(failures)) {
+  test(`a read outlasts one rejecting node while the other gives ${kind}`, async (t) => {
+    const rejecting = await mockNode(t, { get: reject });
+    const hasRecovered = () => rejecting.bodies("get").length >= 4;
+    const free = [200, { name: "a", holders: [], holding: 0, waiting: 0 }];
+    const recovering = await mockNode(t, { get: (...request) => (hasRecovered() ? free : fail(...request)) });
+    const client = rejecting.client({ endpoints: [rejecting.endpoint, recovering.endpoint], token: JWT });
+    assert.deepEqual((await client.get("a")).holders, []);
+  });
+}
+
 test("a rejection by all reachable nodes is final", async (t) => {
   const node = await mockNode(t, { acquire: reject });
   const stopped = await mockNode(t);
@@ -50,11 +62,9 @@ test("a rejection by all reachable nodes is final", async (t) => {
   assert.equal(node.bodies("acquire").length, 4);
 });
 
-test("a node that never responds does not hide a rejection", async (t) => {
-  const node = await mockNode(t, { get: reject });
-  const drop = (_, { request }) => new Promise(() => request.socket.destroy());
-  const silent = await mockNode(t, { get: drop });
-  const client = node.client({ endpoints: [node.endpoint, silent.endpoint], token: JWT });
+test("a minority that never responds does not hide a rejection", async (t) => {
+  const nodes = await Promise.all([disconnect, reject, reject].map((get) => mockNode(t, { get })));
+  const client = nodes[0].client({ endpoints: nodes.map((node) => node.endpoint), token: JWT });
   await assert.rejects(client.get("a"), UnauthenticatedError);
 });
 

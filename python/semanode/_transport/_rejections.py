@@ -30,7 +30,7 @@ class Rejections:
         if node in self._rejecting:  # a load balancer has selected another node, or the credentials are new
             self._rejecting.remove(node)
             self._count = 0
-        if not failure.from_node:
+        if not failure.maybe_applied and not failure.from_node:
             self._unreachable.add(node)
 
     def are_final(self, nodes: int) -> bool:

@@ -23,7 +23,7 @@ export class Rejections {
     }
     // A load balancer has selected another node, or the credentials are new.
     if (this.#rejecting.delete(node)) this.#count = 0;
-    if (!failure.fromNode) this.#unreachable.add(node);
+    if (!failure.maybeApplied && !failure.fromNode) this.#unreachable.add(node);
   }
 
   /** Reports whether most of the reachable nodes reject the call. `nodes` is the number of all nodes. */
