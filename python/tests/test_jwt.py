@@ -46,10 +46,11 @@ def test_jwt_in_another_setting_is_rejected_and_hidden(setting: str) -> None:
 
 
 def test_error_hides_a_static_token_but_no_ordinary_name() -> None:
-    token = "sema_" + "Ab3-" * 12
-    raised = InvalidRequest(f"invalid name {token}", name=f"jobs/{token}")
-    assert "Ab3" not in f"{raised} {raised!r} {vars(raised)}"
-    assert InvalidRequest("invalid", name=token.lower()).name == token.lower()
+    token = "sema_fI69rdxK9-rZ-bhNU9seUXRF3epxIxKQu1vzRf-76fJtEc5_"
+    raised = InvalidRequest(f"invalid name {token}", name=f"sema_jobs_{token}")
+    assert "fI69" not in f"{raised} {raised!r} {vars(raised)}"
+    name = "sema_orders_3F2504E0-4F89-11D3-9A0C-0305E82C3301_charge_v2"
+    assert InvalidRequest("invalid", name=name).name == name
     with pytest.raises(InvalidRequest, match="an endpoint contains an access token"):
         Client(token)
 

@@ -69,10 +69,11 @@ test("a minority that never responds does not hide a rejection", async (t) => {
 });
 
 test("an error hides a static token, but no ordinary name", async (t) => {
-  const token = `sema_${"Ab3-".repeat(12)}`;
+  const token = "sema_fI69rdxK9-rZ-bhNU9seUXRF3epxIxKQu1vzRf-76fJtEc5_";
+  const name = "sema_orders_3F2504E0-4F89-11D3-9A0C-0305E82C3301_charge_v2";
   const node = await mockNode(t, { acquire: () => failure(400, "INVALID") });
-  await assert.rejects(node.client().withLock(`jobs/${token}`, work), (error) => !inspect(error).includes("Ab3"));
-  await assert.rejects(node.client().withLock(token.toLowerCase(), work), { lockName: token.toLowerCase() });
+  await assert.rejects(node.client().withLock(`sema_jobs_${token}`, work), (error) => !inspect(error).includes("fI69"));
+  await assert.rejects(node.client().withLock(name, work), { lockName: name });
   assert.throws(() => new Client({ endpoints: token }), /an endpoint contains an access token/);
 });
 

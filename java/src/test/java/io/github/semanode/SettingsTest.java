@@ -190,10 +190,11 @@ class SettingsTest {
 
     @Test
     void exceptionHidesStaticTokenButNoOrdinaryName() {
-        var hiding = new InvalidRequestException("lock " + TOKEN + ": invalid", TOKEN);
+        String token = "sema_fI69rdxK9-rZ-bhNU9seUXRF3epxIxKQu1vzRf-76fJtEc5_";
+        var hiding = new InvalidRequestException("lock " + token + ": invalid", "sema_jobs_" + token);
         assertThat(hiding).hasMessage("lock (not shown): invalid");
-        assertThat(hiding.lockName()).contains("(not shown)");
-        String name = "sema_" + "name".repeat(12);
+        assertThat(hiding.lockName()).contains("sema_jobs_(not shown)");
+        String name = "sema_orders_3F2504E0-4F89-11D3-9A0C-0305E82C3301_charge_v2";
         assertThat(new InvalidRequestException("invalid", name).lockName()).contains(name);
     }
 

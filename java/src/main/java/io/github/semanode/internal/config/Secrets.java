@@ -1,7 +1,11 @@
 package io.github.semanode.internal.config;
 
 import io.github.semanode.InvalidRequestException;
+import java.nio.ByteBuffer;
+import java.util.Base64;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.zip.CRC32C;
 import org.jspecify.annotations.Nullable;
 
 /** Keeps access tokens and private keys out of messages and DNS queries. */
@@ -13,8 +17,10 @@ public final class Secrets {
     private static final Pattern MISPLACED_JWT = Pattern.compile(JWT_HEADER_AND_CLAIMS + "(\\.[\\w-]*)?");
     /** It also matches most of a token, but not a long name such as those of Docker Compose, which has no capitals. */
     private static final Pattern MISPLACED_TOKEN = Pattern.compile("sema_(?=[\\w-]*[A-Z])[\\w-]{32}");
-    /** It matches only a whole static token, so that an exception keeps the name of an ordinary lock. */
-    private static final Pattern HIDDEN = Pattern.compile("sema_(?=[\\w-]{0,47}[A-Z])[\\w-]{48}|" + MISPLACED_JWT);
+    /** The lookahead also finds a token that begins inside an earlier candidate. */
+    private static final Pattern CANDIDATE = Pattern.compile("sema_(?=([\\w-]{48}))");
+
+    private static final String HIDDEN = "(not shown)";
 
     private Secrets() {}
 
@@ -30,7 +36,27 @@ public final class Secrets {
 
     /** Returns a message without the access tokens and JWTs in it, such as one that was passed as the name of a lock. */
     public static @Nullable String hideTokens(@Nullable String message) {
-        return message == null ? null : HIDDEN.matcher(message).replaceAll("(not shown)");
+        if (message == null) {
+            return null;
+        }
+        String hidden = message;
+        Matcher candidate = CANDIDATE.matcher(message);
+        while (candidate.find()) {
+            String body = candidate.group(1);
+            if (hasChecksum(body)) {
+                hidden = hidden.replace("sema_" + body, HIDDEN);
+            }
+        }
+        return MISPLACED_JWT.matcher(hidden).replaceAll(HIDDEN);
+    }
+
+    /** Distinguishes a token from an ordinary name, as the nodes do: its last four bytes are the CRC-32C of the others. */
+    private static boolean hasChecksum(String body) {
+        byte[] data = Base64.getUrlDecoder().decode(body);
+        int checksumAt = data.length - Integer.BYTES;
+        var crc = new CRC32C();
+        crc.update(data, 0, checksumAt);
+        return (int) crc.getValue() == ByteBuffer.wrap(data).getInt(checksumAt);
     }
 
     /** Throws if a setting that messages may show contains a secret. */
