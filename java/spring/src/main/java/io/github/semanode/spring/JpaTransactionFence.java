@@ -21,6 +21,11 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 
 /** Fences the transactions of Hibernate, whose caches could otherwise return data from before the lock. */
 final class JpaTransactionFence extends TransactionFence {
+    private static final String CHANGED_WITHOUT_LOCK = "@Locked found entities that were changed without a lock, and"
+            + " may be stale: change them in the locked method, or flush them first if no lock protects them";
+    private static final String CHANGED_WITHOUT_TRANSACTION = "@Locked cannot reload entities that were changed under"
+            + " SUPPORTS or NOT_SUPPORTED: remove that propagation, or save them and call EntityManager.clear first";
+
     private final JpaTransactionManager manager;
 
     private JpaTransactionFence(JpaTransactionManager manager) {
@@ -71,20 +76,24 @@ final class JpaTransactionFence extends TransactionFence {
             throw new IllegalTransactionStateException("@Locked cannot check its token in a transaction that has"
                     + " completed: add @Transactional(propagation = REQUIRES_NEW), or set fence = false");
         }
+        boolean isInsideFencedMethod = Locks.fenced().size() > locks.size();
         boolean followsFencedMethod =
                 !transaction.isNewTransaction() && fencedConnection().hasCheckedTransaction();
         session.setCacheRetrieveMode(CacheRetrieveMode.BYPASS);
         use(FencedConnection::checkTokens);
-        if (isInsideFencedMethod(locks) || followsFencedMethod) {
+        if (isInsideFencedMethod || followsFencedMethod) {
             session.flush(); // the pending changes were made after a token check
         }
         if (hasEntities(session)) {
-            refresh(session, locks);
+            refresh(session, locks, CHANGED_WITHOUT_LOCK);
             use(FencedConnection::restoreIdleLimit);
         }
     }
 
-    /** Under SUPPORTS or NOT_SUPPORTED, the caller has an entity manager that no transaction of Spring uses. */
+    /**
+     * Under SUPPORTS or NOT_SUPPORTED, the caller has an entity manager that no transaction of Spring uses. Its entities
+     * count as changed even after they were saved, so a flush could overwrite later writes with their old state.
+     */
     @Override
     void afterEntry(List<HeldLock> locks) {
         boolean isSeparate = !TransactionSynchronizationManager.isActualTransactionActive()
@@ -93,13 +102,7 @@ final class JpaTransactionFence extends TransactionFence {
         if (!isSeparate || !hasEntities(session())) {
             return;
         }
-        Session session = session();
-        session.inTransaction(_ -> {
-            if (isInsideFencedMethod(locks)) {
-                session.flush(); // the pending changes were made after a token check
-            }
-            refresh(session, locks);
-        });
+        session().inTransaction(_ -> refresh(session(), locks, CHANGED_WITHOUT_TRANSACTION));
     }
 
     @Override
@@ -108,19 +111,15 @@ final class JpaTransactionFence extends TransactionFence {
         super.begin(transaction);
     }
 
-    private static boolean isInsideFencedMethod(List<HeldLock> locks) {
-        return Locks.fenced().size() > locks.size();
-    }
-
     private static boolean hasEntities(Session session) {
         return session.getStatistics().getEntityCount() > 0;
     }
 
-    private static void refresh(Session session, List<HeldLock> locks) {
+    /** Rejects pending changes with the given message. */
+    private static void refresh(Session session, List<HeldLock> locks, String rejection) {
         if (session.isDirty()) {
-            throw new IllegalTransactionStateException("@Locked found entities that were changed without a lock, and"
-                    + " may be stale: change them in the locked method, or flush them first if no lock protects them;"
-                    + " a JSON or converted field also counts as changed if its class does not implement equals");
+            throw new IllegalTransactionStateException(rejection
+                    + "; a JSON or converted field also counts as changed if its class does not implement equals");
         }
         locks.forEach(lock -> CheckedTransaction.runUnchecked(() -> JpaFence.advance(session, lock.hold())));
     }

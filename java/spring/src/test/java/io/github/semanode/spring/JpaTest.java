@@ -87,17 +87,26 @@ class JpaTest {
     }
 
     @Test
-    void innerMethodKeepsTheChangesOfAnOuterOneWithoutATransaction() {
+    void innerMethodWithoutATransactionDoesNotRepeatASavedChange() {
         EntityManager entityManager = app.context.getBean(EntityManager.class);
+        Methods.Action deposit = () -> {
+            Account account = entityManager.find(Account.class, 2L);
+            account.balance++;
+            accounts.save(account);
+        };
         app.methods.around(
                 1,
                 () -> app.transaction(Propagation.NOT_SUPPORTED, () -> {
-                    Account account = entityManager.find(Account.class, 1L);
-                    account.balance++;
-                    app.methods.inTransaction(2, () -> find(2).balance++);
-                    accounts.save(account);
+                    app.methods.around(2, deposit);
+                    app.database.direct.update("UPDATE account SET balance = balance + 100 WHERE id = 2");
+                    assertThatThrownBy(() -> app.methods.around(2, deposit))
+                            .hasMessageContaining("EntityManager.clear");
+                    assertThat(app.database.total()).isEqualTo(101);
+
+                    entityManager.clear();
+                    app.methods.around(2, deposit);
                 }));
-        assertThat(app.database.total()).isEqualTo(2);
+        assertThat(app.database.total()).isEqualTo(102);
     }
 
     @Test
