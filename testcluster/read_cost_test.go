@@ -172,6 +172,7 @@ func TestReadsWorkWithoutPipelines(t *testing.T) {
 // Slow disks make the lease lapse. The rejection then needs a quorum, but unlike a read it need not wait for earlier entries.
 func TestBusyLockIsRejectedDespiteSlowDisks(t *testing.T) {
 	t.Parallel()
+	const limit = 3 * fixedRoundTrip // if all connections are in use, the heartbeat needs two round trips to open another
 	Run(t, withFixedLatency(3), func(t *testing.T, c *Cluster) {
 		leader := c.Leader()
 		acquireWith(t, c.Client(), "job", time.Hour, sema.Terms{})
@@ -184,8 +185,8 @@ func TestBusyLockIsRejectedDespiteSlowDisks(t *testing.T) {
 			began := time.Now()
 			_, err := leader.Backend().Acquire(t.Context(), wire.AcquireRequest{Name: "job", Owner: "other", Timeout: time.Hour})
 			testutil.Must(t, err)
-			if took := time.Since(began); took > 2*fixedRoundTrip {
-				t.Fatalf("a rejection took %v, want at most %v", took, 2*fixedRoundTrip)
+			if took := time.Since(began); took > limit {
+				t.Fatalf("a rejection took %v, want at most %v", took, limit)
 			}
 		}
 	})
