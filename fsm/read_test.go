@@ -91,6 +91,17 @@ func heavyLocks(n int) (commands []fsm.Command) {
 	return commands
 }
 
+func TestListDoesNotAllocateForAHugeLimit(t *testing.T) {
+	names := make([]string, 2*sema.DefaultPageSize)
+	for i := range names {
+		names[i] = fmt.Sprint(i)
+	}
+	infos := held(t, names...).List("", "", 100*sema.MaxPageSize, 0).Infos
+	if len(infos) != len(names) || cap(infos) > 2*sema.MaxPageSize {
+		t.Errorf("got %d locks and space for %d, want %d and space for one page", len(infos), cap(infos), len(names))
+	}
+}
+
 func TestSlotsLimitPages(t *testing.T) {
 	m := fsm.New()
 	apply(t, m, entryOf(t, at(0), heavyLocks(50)...))
