@@ -123,7 +123,7 @@ func cliSuiteCommand(t *testing.T, semanode string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// TestSuiteSkipsOnlyFailingTests runs each released test that breaks.txt lists against upgraded nodes.
+// TestSuiteSkipsOnlyFailingTests checks that each released test that breaks.txt lists fails in at least one kind of cluster.
 func TestSuiteSkipsOnlyFailingTests(t *testing.T) {
 	skipWithoutSuites(t)
 	for _, b := range intendedBreaks {
@@ -131,22 +131,34 @@ func TestSuiteSkipsOnlyFailingTests(t *testing.T) {
 			continue
 		}
 		t.Run(b.text, func(t *testing.T) {
-			var cmd *exec.Cmd
-			switch b.check {
-			case goSuite:
-				cmd = goSuiteCommand(t, route{current, current}, "-test.run", wholeNames(b.text))
-			case cliSuite:
-				cmd = cliSuiteCommand(t, writeLauncher(t, noOldNode), "-test.run", wholeNames(b.text))
-			default:
-				cmd = pythonSuiteCommand(t, writeLauncher(t, noOldNode), b.text)
-			}
-			out, err := cmd.CombinedOutput()
-			if testsFailed := cmd.ProcessState.ExitCode() == 1; !testsFailed {
+			for _, cmd := range skippedTestCommands(t, b.check, b.text) {
+				out, err := cmd.CombinedOutput()
+				if testsFailed := cmd.ProcessState.ExitCode() == 1; testsFailed {
+					return
+				}
 				t.Logf("%v\n%s", err, out)
-				b.check.reportStale(t, b.text)
 			}
+			b.check.reportStale(t, b.text)
 		})
 	}
+}
+
+// skippedTestCommands returns the commands that run one test of a suite against upgraded nodes and, unless it is a test of
+// the Go client, against a mixed cluster.
+func skippedTestCommands(t *testing.T, suite check, test string) (commands []*exec.Cmd) {
+	t.Helper()
+	if suite == goSuite {
+		return []*exec.Cmd{goSuiteCommand(t, route{current, current}, "-test.run", wholeNames(test))}
+	}
+	for _, oldNode := range []string{noOldNode, mixedOldNode} {
+		semanode := writeLauncher(t, oldNode)
+		if suite == cliSuite {
+			commands = append(commands, cliSuiteCommand(t, semanode, "-test.run", wholeNames(test)))
+		} else {
+			commands = append(commands, pythonSuiteCommand(t, semanode, test))
+		}
+	}
+	return commands
 }
 
 // skipPattern returns a value for -test.skip that matches the given patterns, and the intended breaks of a suite.
@@ -166,10 +178,13 @@ func wholeNames(pattern string) string {
 func forClusters(t *testing.T, test func(t *testing.T, semanode string)) {
 	t.Helper()
 	t.Run("upgraded", func(t *testing.T) { test(t, writeLauncher(t, noOldNode)) })
-	t.Run("mixed", func(t *testing.T) { test(t, writeLauncher(t, "n2")) })
+	t.Run("mixed", func(t *testing.T) { test(t, writeLauncher(t, mixedOldNode)) })
 }
 
-const noOldNode = "none"
+const (
+	noOldNode    = "none"
+	mixedOldNode = "n2"
+)
 
 // writeLauncher returns a script that runs nodes with the current binary, except the one with the ID oldNode. For that node
 // and all other commands, it runs the previous binary.
