@@ -46,9 +46,6 @@ func callNewerMethods(ctx context.Context, c *client.Client) map[string]error {
 	_, errs["CountHolds"] = c.CountHolds(ctx, "a")
 	_, errs["History"] = c.History(ctx, sema.HistoryQuery{})
 	_, errs["Revoke"] = c.Revoke(ctx, "a", 1, 0)
-	for _, err := range c.Watch(ctx, "") {
-		errs["Watch"] = err
-	}
 	return errs
 }
 
@@ -67,7 +64,12 @@ func TestProxyErrorsDoNotMatchErrUpgrading(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runVirtual(t, func(t *testing.T) {
 				ctx := withTimeout(t, time.Hour)
-				for method, err := range callNewerMethods(ctx, dial(t, serveH2C(t, tc.respond))) {
+				c := dial(t, serveH2C(t, tc.respond))
+				errs := callNewerMethods(ctx, c)
+				if !tc.upgrading { // every supported node has watches
+					errs["Watch"] = startWatch(ctx, t, c, "").end()
+				}
+				for method, err := range errs {
 					if err == nil || !strings.Contains(err.Error(), tc.want) {
 						t.Errorf("%s: got %v, want %q", method, err, tc.want)
 					}

@@ -319,24 +319,6 @@ func TestWatchRetriesFullNode(t *testing.T) {
 	})
 }
 
-func TestWatchSkipsOldNodes(t *testing.T) {
-	runVirtual(t, func(t *testing.T) {
-		var endpoints []string
-		for range 7 { // more than the client's limit on rejections by an intermediary
-			addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "old", Backend: fakenode.Default{}})
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(kill)
-			endpoints = append(endpoints, addr)
-		}
-		if err := startWatch(withTimeout(t, time.Minute), t, dial(t, endpoints...), "").end(); !errors.Is(err, sema.ErrUpgrading) {
-			t.Errorf("all nodes are old: got %v", err)
-		}
-		startWatch(withTimeout(t, time.Minute), t, dial(t, append(endpoints, serve(t, nil).addr)...), "").next()
-	})
-}
-
 func TestBreakCancelsWatch(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
 		node := serve(t, nil)

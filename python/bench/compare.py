@@ -1,6 +1,6 @@
 """Compares the Python client with redis-py's Lock and, optionally, with another version of the client.
 
-    tests/compat/sources 24a90669 DIRECTORY python  # extracts the previous release
+    tests/compat/sources 52aee04e DIRECTORY python  # extracts the previous release
     python3 python/bench/compare.py [--baseline DIRECTORY]
 
 It needs redis-py, redis-server and either Go or a semanode binary, and takes about 80 seconds per two clients. It

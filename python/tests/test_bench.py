@@ -15,7 +15,7 @@ CHECKOUT = Path(__file__).parents[2]
 @pytest.fixture
 def baseline(tmp_path: Path) -> Path:
     """The package of the previous release. CI requires the Git history that contains it."""
-    command = [CHECKOUT / "tests/compat/sources", "24a90669", tmp_path, "python"]
+    command = [CHECKOUT / "tests/compat/sources", "52aee04e", tmp_path, "python"]
     result = subprocess.run(command, capture_output=True, text=True)
     if result.returncode:
         (pytest.fail if os.environ.get("SEMA_REQUIRE_SERVERS") else pytest.skip)(result.stderr)

@@ -99,7 +99,7 @@ func (a *acquisition) heldName() string {
 }
 
 // hasOwner reports whether an owner that the cluster shows is that of the acquisition. On the queue of a pool, it has a
-// suffix, except with the clients of 24a90669.
+// suffix.
 func (a *acquisition) hasOwner(shown string) bool {
 	return strings.TrimSuffix(shown, " (pool queue)") == a.Owner
 }

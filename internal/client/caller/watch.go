@@ -3,7 +3,6 @@ package caller
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"google.golang.org/grpc"
@@ -60,7 +59,6 @@ func (w *watch) run(ctx context.Context) error {
 		return err
 	}
 	t := w.newRetryState(readCall)
-	tooOld := 0 // the number of nodes in t.tried that do not support watches
 	for {
 		if ctx.Err() != nil {
 			return t.finalError(apierror.FromContext(ctx))
@@ -70,11 +68,7 @@ func (w *watch) run(ctx context.Context) error {
 			return t.finalError(err)
 		}
 		if newRound {
-			if tooOld > 0 && tooOld == len(t.tried) {
-				return fmt.Errorf("%w: %s", sema.ErrUpgrading, describeEndpoints(t.lastErrors))
-			}
 			t.tried = nil
-			tooOld = 0
 		}
 		began := time.Now()
 		var synced bool
@@ -93,13 +87,9 @@ func (w *watch) run(ctx context.Context) error {
 			err = status.Errorf(codes.Unavailable, "the watch stream ended: %v", err)
 			pause := t.backoff
 			t = w.newRetryState(readCall)
-			tooOld = 0
 			if time.Since(began) < w.backoffMax { // keep backing off, or a flapping node would send its full state in a tight loop
 				t.backoff = pause
 			}
-		case wire.NodeLacksMethod(err):
-			err = status.Error(codes.Unavailable, "this node's version does not support watches")
-			tooOld++
 		case errors.Is(err, sema.ErrNotLeader):
 			w.accepted = true // the retries in an outage may exceed a rate limit
 		case errors.Is(err, sema.ErrFull): // other nodes may have capacity

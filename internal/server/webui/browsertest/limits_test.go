@@ -278,7 +278,7 @@ func TestMultiLockNamesThePauseThatItWaitsFor(t *testing.T) {
 	p.hasLimits(1)
 }
 
-// Until every node of a cluster has left the release 24a90669, such a multi-lock reserves its other names.
+// Below feature level 8, such a multi-lock reserves its other names.
 func TestReservationLeadsToThePauseThatItWaitsFor(t *testing.T) {
 	t.Parallel()
 	reserved := func(name, owner, waitingFor string) object {
