@@ -349,7 +349,7 @@ func StatusToWire(st sema.ClusterStatus) *semav1.StatusResponse {
 		m.Nodes = append(m.Nodes, &semav1.Node{Id: n.ID, RaftAddr: n.RaftAddr, GrpcAddr: n.GRPCAddr, Leader: n.Leader,
 			State: n.State, Term: n.Term, CommitIndex: n.CommitIndex, AppliedIndex: n.AppliedIndex, Error: n.Err,
 			Member: n.Member, Voter: n.Voter, Room: roomToWire(n.Room), Access: n.Access, Idle: n.Idle, SlowDisk: n.SlowDisk,
-			LimitedNames: uint32(n.LimitedNames), PausedNames: uint32(n.PausedNames),
+			LimitedNames: uint32(n.LimitedNames), PausedNames: uint32(n.PausedNames), Protocol: uint32(n.Protocol),
 			Version: n.Version, Level: uint32(n.Level), MaxLevel: uint32(n.MaxLevel), Warnings: strings.FieldsFunc(n.Warnings, func(r rune) bool { return r == '\n' })})
 	}
 	return m
@@ -364,7 +364,7 @@ func StatusFromWire(m *semav1.StatusResponse) sema.ClusterStatus {
 			Err: n.GetError(), Member: n.GetMember(), Voter: n.GetVoter(), Room: roomFromWire(n.GetRoom()), Access: n.GetAccess(),
 			Version: n.GetVersion(), Level: int(n.GetLevel()), MaxLevel: int(n.GetMaxLevel()), Idle: n.GetIdle(),
 			SlowDisk: n.GetSlowDisk(), LimitedNames: int(n.GetLimitedNames()), PausedNames: int(n.GetPausedNames()),
-			Warnings: strings.Join(n.GetWarnings(), "\n")})
+			Protocol: int(n.GetProtocol()), Warnings: strings.Join(n.GetWarnings(), "\n")})
 	}
 	return st
 }

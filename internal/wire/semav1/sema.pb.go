@@ -3195,8 +3195,10 @@ type Node struct {
 	// True if a recent write on the node was too slow for a leader.
 	SlowDisk bool `protobuf:"varint,19,opt,name=slow_disk,json=slowDisk,proto3" json:"slow_disk,omitempty"`
 	// The numbers of names with a positive limit and with the limit 0 in the node's state.
-	LimitedNames  uint32 `protobuf:"varint,20,opt,name=limited_names,json=limitedNames,proto3" json:"limited_names,omitempty"`
-	PausedNames   uint32 `protobuf:"varint,21,opt,name=paused_names,json=pausedNames,proto3" json:"paused_names,omitempty"`
+	LimitedNames uint32 `protobuf:"varint,20,opt,name=limited_names,json=limitedNames,proto3" json:"limited_names,omitempty"`
+	PausedNames  uint32 `protobuf:"varint,21,opt,name=paused_names,json=pausedNames,proto3" json:"paused_names,omitempty"`
+	// The number of the protocol that the node uses with other nodes. Each release raises it. 0 if unknown.
+	Protocol      uint32 `protobuf:"varint,22,opt,name=protocol,proto3" json:"protocol,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3374,6 +3376,13 @@ func (x *Node) GetLimitedNames() uint32 {
 func (x *Node) GetPausedNames() uint32 {
 	if x != nil {
 		return x.PausedNames
+	}
+	return 0
+}
+
+func (x *Node) GetProtocol() uint32 {
+	if x != nil {
+		return x.Protocol
 	}
 	return 0
 }
@@ -5172,7 +5181,7 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x06access\x18\x03 \x03(\v2#.sema.v1.StatusResponse.AccessEntryR\x06access\x1a9\n" +
 	"\vAccessEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbb\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd7\x04\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\traft_addr\x18\x02 \x01(\tR\braftAddr\x12\x1b\n" +
@@ -5195,7 +5204,8 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x04idle\x18\x12 \x01(\bR\x04idle\x12\x1b\n" +
 	"\tslow_disk\x18\x13 \x01(\bR\bslowDisk\x12#\n" +
 	"\rlimited_names\x18\x14 \x01(\rR\flimitedNames\x12!\n" +
-	"\fpaused_names\x18\x15 \x01(\rR\vpausedNames\"\xdf\x01\n" +
+	"\fpaused_names\x18\x15 \x01(\rR\vpausedNames\x12\x1a\n" +
+	"\bprotocol\x18\x16 \x01(\rR\bprotocol\"\xdf\x01\n" +
 	"\x04Room\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\x04R\x05state\x12\x1d\n" +
 	"\n" +
