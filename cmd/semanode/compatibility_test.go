@@ -14,7 +14,7 @@ import (
 
 // recordedAnswers lists the JSON fields and exit codes of the previous release. tests/compat/check compares the flags, and the
 // values of the fields.
-const recordedAnswers = "testdata/24a90669/answers.txt"
+const recordedAnswers = "testdata/52aee04e/answers.txt"
 
 var record = flag.Bool("record", false, "regenerate "+recordedAnswers+" from the current code, when it is released")
 

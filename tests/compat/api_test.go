@@ -110,8 +110,7 @@ func TestJavaAPI(t *testing.T) {
 	oldLibraries := readText(t, previous.path(t, "java/target/runtime.classpath")) + ":" + libraries
 	oldJar := previous.path(t, "java/target/semanode.jar")
 	newJar := current.path(t, "java/target/semanode.jar")
-	// In 24a90669, Tls.Sources is a public member of a package-private interface, so no program can name it.
-	const excluded = "io.github.semanode.internal;io.github.semanode.Tls$Sources"
+	const excluded = "io.github.semanode.internal"
 	// Each jar is also on its class path, where japicmp finds the excluded classes that other classes extend.
 	japicmp := exec.Command("java", "-XX:TieredStopAtLevel=1", "-cp", tool, "japicmp.JApiCmp",
 		"--old", oldJar, "--old-classpath", oldJar+":"+oldLibraries,

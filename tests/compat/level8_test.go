@@ -1,6 +1,7 @@
 package compat_test
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"testing"
@@ -10,87 +11,93 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/lib/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/internal/wire/semav1"
 )
 
-// level8 is the first build with feature level 8. Its data stands in for that of the next release, which replaces it. It
-// has the state after [callers.fillLimits], in which the multi-lock is parked, and a lock whose token follows a gap.
-var level8 = release{"level-8"}
+// recordedLevel8 has the log and a snapshot of a node that has skipped terms at a restart. The state is that after
+// [callers.fillLimits], in which the multi-lock is parked, and a lock whose token follows a gap. level8-last.json is that
+// lock, and level8-limits.json lists the limits.
+var recordedLevel8 = []recording{
+	{[]string{"level8-log.tar.gz", "level8-last.json", "level8-limits.json"}, checkLevel8("level8-log.tar.gz")},
+	{[]string{"level8-snapshot.tar.gz"}, checkLevel8("level8-snapshot.tar.gz")},
+}
 
-var level8Archives = []string{"log.tar.gz", "snapshot.tar.gz"}
+// firstSkippedTerm is lower than any term that a node has taken from its clock.
+const firstSkippedTerm = 1_000_000_000
 
-// TestRecordLevel8 wrote the data of [level8]. It never replaces it.
-func TestRecordLevel8(t *testing.T) {
-	if _, err := os.Stat(level8.testdata(".")); !*record || err == nil {
-		t.Skip("the data is recorded")
-	}
-	cfg := cluster.NewConfig("n1", t.TempDir(), cluster.Peer{ID: "n1", Addr: loopback.FreeAddr()})
-	cfg.GRPCAddr = loopback.FreeAddr()
-	open := func() (*cluster.Node, callers) {
-		n, err := cluster.Open(t.Context(), cfg)
-		testutil.Must(t, err)
-		return n, newCallers(t, dial(t, n.GRPCAddr()))
-	}
+// recordLevel8 writes the files of [recordedLevel8].
+func recordLevel8(t *testing.T) {
+	t.Helper()
+	n := newOldNode(t, "n1")
+	n.serve("--peers", "n1="+n.raft)
+	awaitMultiLocks(t, previous, n.grpc)
+	n.process.Stop(os.Kill)
+	n.serve()
 
-	n, c := open()
-	testutil.Until(t, "the node accepts limits", func() bool {
-		_, err := c.bob.setLimit("unused", 1, 1)
-		return err == nil
-	})
+	c := newCallers(t, dial(t, n.grpc))
 	c.fillLimits()
-	info, err := c.bob.acquire("last", 2, false)
+	last, err := c.bob.acquire("last", 2, false)
 	testutil.Must(t, err)
-	writeMessage(t, level8.testdata("last.json"), info)
-	writeMessage(t, level8.testdata("limits.json"), c.alice.limits())
-	n.Kill()
-	packDirectory(t, cfg.DataDir, level8.testdata("log.tar.gz"))
+	writeMessage(t, previous.testdata("level8-last.json"), last)
+	writeMessage(t, previous.testdata("level8-limits.json"), c.alice.limits())
+	if !c.alice.isUnused("free") {
+		t.Fatal("the multi-lock is not parked")
+	}
+	n.expectLevel(previousLevel)
+	n.pack("level8-log")
 
-	cfg.SnapshotThreshold = 1
-	cfg.SnapshotInterval = time.Second
-	n, c = open()
-	c.queueAtLimits(true)
+	n.process = start(t, previous.path(t, "snapshotter"), n.dir, n.raft, n.grpc, recordedNamespace)
+	newCallers(t, dial(t, n.grpc)).queueAtLimits(true)
+	awaitSnapshot(t, n.dir)
+	n.pack("level8-snapshot")
+}
+
+// awaitSnapshot waits until a data directory has a finished snapshot.
+func awaitSnapshot(t *testing.T, dir string) {
+	t.Helper()
 	testutil.Until(t, "the node has taken a snapshot", func() bool {
-		finished, _ := filepath.Glob(filepath.Join(cfg.DataDir, "snapshots", "*[0-9]")) // the pattern is valid
+		finished, _ := filepath.Glob(filepath.Join(dir, "snapshots", "*[0-9]")) // the pattern is valid
 		return len(finished) > 0
 	})
-	n.Kill()
-	packDirectory(t, cfg.DataDir, level8.testdata("snapshot.tar.gz"))
 }
 
-func TestRecordedParkingAtLevel8(t *testing.T) {
-	testutil.Slow(t)
-	t.Parallel()
-	for _, archive := range level8Archives {
-		t.Run(archive, func(t *testing.T) { checkLimits(t, level8, unpack(t, level8, archive)) })
+func checkLevel8(archive string) func(*testing.T, release) {
+	return func(t *testing.T, r release) {
+		checkLimits(t, r.testdata("level8-limits.json"), unpack(t, r, archive))
+		dir := unpack(t, r, archive)
+		synctest.Test(t, func(t *testing.T) { checkSkippedTerm(t, dir) })
+		checkTokenFloor(t, r, unpack(t, r, archive))
 	}
 }
 
-// The recorded lock keeps its token, and the next token lies on the recorded floor.
-func TestRecordedFloorAtLevel8(t *testing.T) {
-	testutil.Slow(t)
-	t.Parallel()
+// checkSkippedTerm must run in virtual time, which is the year 2000. A term that the node took from that clock would be too low.
+func checkSkippedTerm(t *testing.T, dir string) {
+	n, _ := openNode(t, cluster.Config{ID: "n1", DataDir: dir, Namespace: recordedNamespace})
+	st, err := n.Backend().Status(context.Background(), wire.StatusRequest{NodeOnly: true})
+	if err != nil || st.Nodes[0].Term < firstSkippedTerm {
+		t.Errorf("got the status %+v, %v; want a term that continues the recorded one", st, err)
+	}
+}
+
+// checkTokenFloor checks that the recorded lock keeps its token, and that the next token lies on the recorded floor.
+func checkTokenFloor(t *testing.T, r release, dir string) {
 	var last semav1.Info
-	readMessage(t, level8.testdata("last.json"), &last)
-	for _, archive := range level8Archives {
-		t.Run(archive, func(t *testing.T) {
-			dir := unpack(t, level8, archive)
-			synctest.Test(t, func(t *testing.T) {
-				time.Sleep(time.Until(last.GetCreatedAt().AsTime().Add(time.Hour)))
-				_, conn := openNode(t, cluster.Config{ID: "n1", DataDir: dir})
-				bob := newCallers(t, conn).bob
-				again, err := bob.acquire("last", 2, true)
-				if err != nil || again.GetToken() != last.GetToken() || !proto.Equal(again.GetCreatedAt(), last.GetCreatedAt()) {
-					t.Errorf("the recorded lock is %v, %v; want %v", again, err, &last)
-				}
-				next, err := bob.acquire("next", 3, false)
-				if err != nil || tokenLead(next) != tokenLead(&last) {
-					t.Errorf("the next lock is %v, %v; want a token that has followed the clock since %v", next, err, &last)
-				}
-			})
-		})
-	}
+	readMessage(t, r.testdata("level8-last.json"), &last)
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(last.GetCreatedAt().AsTime().Add(time.Hour)))
+		_, conn := openNode(t, cluster.Config{ID: "n1", DataDir: dir, Namespace: recordedNamespace})
+		bob := newCallers(t, conn).bob
+		again, err := bob.acquire("last", 2, true)
+		if err != nil || again.GetToken() != last.GetToken() || !proto.Equal(again.GetCreatedAt(), last.GetCreatedAt()) {
+			t.Errorf("the recorded lock is %v, %v; want %v", again, err, &last)
+		}
+		next, err := bob.acquire("next", 3, false)
+		if err != nil || tokenLead(next) != tokenLead(&last) {
+			t.Errorf("the next lock is %v, %v; want a token that has followed the clock since %v", next, err, &last)
+		}
+	})
 }
 
 // tokenLead returns the distance of a token from a sixteenth of its time, which is the same for all tokens on the floor.

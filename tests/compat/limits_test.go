@@ -16,18 +16,18 @@ import (
 	"github.com/semanode/sema/internal/wire/semav1"
 )
 
-// The feature levels of a cluster of 24a90669, before and after its first limit.
-const (
-	levelWithoutLimits = 6
-	levelWithLimits    = 7
-)
-
 // recordedLimits has the state after [callers.fillLimits] in a log, in a snapshot and in a backup. limits.json lists the
 // limits that the node reported.
 var recordedLimits = []recording{
-	{[]string{"limits-log.tar.gz", "limits.json"}, func(t *testing.T, r release) { checkLimits(t, r, unpack(t, r, "limits-log.tar.gz")) }},
-	{[]string{"limits-snapshot.tar.gz"}, func(t *testing.T, r release) { checkLimits(t, r, unpack(t, r, "limits-snapshot.tar.gz")) }},
-	{[]string{"limits.backup"}, func(t *testing.T, r release) { checkLimits(t, r, restore(t, r, "limits.backup")) }},
+	{[]string{"limits-log.tar.gz", "limits.json"}, func(t *testing.T, r release) {
+		checkLimits(t, r.testdata("limits.json"), unpack(t, r, "limits-log.tar.gz"))
+	}},
+	{[]string{"limits-snapshot.tar.gz"}, func(t *testing.T, r release) {
+		checkLimits(t, r.testdata("limits.json"), unpack(t, r, "limits-snapshot.tar.gz"))
+	}},
+	{[]string{"limits.backup"}, func(t *testing.T, r release) {
+		checkLimits(t, r.testdata("limits.json"), restore(t, r, "limits.backup"))
+	}},
 }
 
 // setLimit sends the client's change of a limit with sequence number seq.
@@ -96,21 +96,22 @@ func recordLimits(t *testing.T) {
 	c.fillLimits()
 	writeMessage(t, previous.testdata("limits.json"), c.alice.limits())
 	command(t, program, "snapshot", "save", backup, "--force", "--endpoints", founded.grpc)
-	founded.expectLevel(levelWithLimits)
+	founded.expectLevel(previousLevel)
 	founded.pack("limits-log")
 
 	restored := newOldNode(t, "n1")
 	command(t, program, "snapshot", "restore", backup, "--id", "n1", "--data-dir", restored.dir, "--peers", "n1="+restored.raft)
 	restored.serve()
 	newCallers(t, dial(t, restored.grpc)).queueAtLimits(true)
-	restored.expectLevel(levelWithLimits)
+	restored.expectLevel(previousLevel)
 	restored.pack("limits-snapshot")
 }
 
-// checkLimits starts a node on dir, and checks that the state after [callers.fillLimits] is intact and enforced.
-func checkLimits(t *testing.T, from release, dir string) {
+// checkLimits starts a node on dir, and checks that the state after [callers.fillLimits] is intact and enforced. The file
+// recorded lists the limits that the release reported.
+func checkLimits(t *testing.T, recorded, dir string) {
 	var want semav1.ListLimitsResponse
-	readMessage(t, from.testdata("limits.json"), &want)
+	readMessage(t, recorded, &want)
 	synctest.Test(t, func(t *testing.T) {
 		_, conn := openNode(t, cluster.Config{ID: "n1", DataDir: dir, Namespace: recordedNamespace})
 		c := newCallers(t, conn)
@@ -176,44 +177,46 @@ func (c callers) checkFirstLimit() {
 }
 
 // A pause from before the upgrade stays in force at every step, and the commands of both versions can change limits. A
-// multi-lock that waits at a pause loses its reservation with the last node's upgrade, and keeps its turn.
+// multi-lock that waits at a pause stays parked, and keeps its turn.
 func TestRollingUpgradeKeepsLimits(t *testing.T) {
 	t.Parallel()
 	oldProgram := previous.program(t)
 	c := startMixed(t, previous, nil, nil)
+	c.awaitLevel(previousLevel)
 	c.run(oldProgram, "limit", "job", "0")
 	waiter := c.queue(oldProgram, "job")
 	testutil.Until(t, "the waiter is queued", func() bool { return c.get("job").Waiting == 1 })
 	c.run(oldProgram, "limit", "frozen", "0")
 	multi := c.queue(oldProgram, "runner", "--also", "frozen")
 	testutil.Until(t, "the multi-lock is queued", func() bool { return c.get("frozen").Waiting == 1 })
-	var later [2]*testutil.Process
-	for i := range later {
-		later[i] = c.queue(oldProgram, "runner")
-		testutil.Until(t, "the later request is queued", func() bool { return c.get("runner").Waiting == i+1 })
-	}
-	for i, step := range upgradeSteps {
+	passing := c.lock(oldProgram, "runner")
+	c.queue(oldProgram, "runner")
+	testutil.Until(t, "the later request is queued", func() bool { return c.get("runner").Waiting == 1 })
+	before := [3]hold{c.get("job"), c.get("frozen"), c.get("runner")}
+
+	for _, step := range upgradeSteps {
 		c.advance(step)
-		hasOldNode := i < len(upgradeSteps)-1
-		if got := c.get("runner"); hasOldNode && (got.Waiting != 2 || got.token() != 0) {
-			t.Errorf("%+v: the reserved name is %+v, want two waiters and no holder", step, got)
+		if got := [3]hold{c.get("job"), c.get("frozen"), c.get("runner")}; got != before {
+			t.Errorf("%+v: the names are %+v, want %+v", step, got, before)
 		}
-		if got := c.get("job"); got.Waiting != 1 || got.token() != 0 {
-			t.Errorf("%+v: the paused name is %+v, want a waiter and no holder", step, got)
-		}
-		for _, by := range []string{oldProgram, current.program(t)} {
-			c.run(by, "limit", "other", "0")
-			if code, _ := run(t, by, c.args("acquire", "other")...); code != 3 {
-				t.Errorf("%+v: a try of a paused name exited with %d, want 3", step, code)
-			}
-			c.run(by, "limit", "other", "--clear")
-		}
+		c.expectLimitsWork()
 	}
 	c.run(oldProgram, "limit", "job", "--clear")
 	waiter.AwaitOutput()
 
-	later[0].AwaitOutput()
 	c.run(oldProgram, "limit", "frozen", "--clear")
-	later[0].Stop(syscall.SIGTERM)
-	multi.AwaitOutput() // the other waiter would keep the name
+	passing.Stop(syscall.SIGTERM)
+	multi.AwaitOutput() // the later request would keep the name
+}
+
+// expectLimitsWork checks that the commands of both versions can pause a name, and clear its limit.
+func (c *mixed) expectLimitsWork() {
+	c.t.Helper()
+	for _, by := range []string{previous.program(c.t), current.program(c.t)} {
+		c.run(by, "limit", "other", "0")
+		if code, _ := run(c.t, by, c.args("acquire", "other")...); code != 3 {
+			c.t.Errorf("a try of a paused name exited with %d, want 3", code)
+		}
+		c.run(by, "limit", "other", "--clear")
+	}
 }
