@@ -1,10 +1,10 @@
 package compat_test
 
 import (
-	"fmt"
 	"syscall"
 	"testing"
 
+	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/testutil"
 )
@@ -14,7 +14,7 @@ import (
 
 func TestRollingUpgradeFromLevel6(t *testing.T) {
 	t.Parallel()
-	c := startAtLevel(t, 6, "joined-boltdb.backup")
+	c := startAtLevel(t, 6)
 	setLimit := c.args("limit", "job", "0", "--rpc-timeout", waitTimeout.String())
 	c.finishUpgrade(6, func() {
 		if code, _ := run(t, current.program(t), setLimit...); code != 1 {
@@ -28,7 +28,7 @@ func TestRollingUpgradeFromLevel6(t *testing.T) {
 func TestRollingUpgradeFromLevel7(t *testing.T) {
 	t.Parallel()
 	oldProgram := previous.program(t)
-	c := startAtLevel(t, 7, "limits.backup")
+	c := startAtLevel(t, 7)
 	c.run(oldProgram, "limit", "frozen", "0")
 	multi := c.queue(oldProgram, "runner", "--also", "frozen")
 	testutil.Until(t, "the multi-lock is queued", func() bool { return c.get("frozen").Waiting == 1 })
@@ -53,15 +53,22 @@ func TestRollingUpgradeFromLevel7(t *testing.T) {
 // absent is the member that is down in a cluster from [startAtLevel]. The other four can lose one more.
 const absent = 4
 
-// startAtLevel restores a recorded backup of the given feature level on five members of the previous release, and starts four.
-func startAtLevel(t *testing.T, level int, backup string) *mixed {
+// startAtLevel returns four running members of the previous release at the given feature level. A cluster forms only with
+// all of its initial members, so an embedded node that supports no higher level stands in for the absent one until then.
+func startAtLevel(t *testing.T, level int) *mixed {
 	t.Helper()
 	c := newMixed(t, previous, absent+1, nil, nil)
-	for i, dir := range c.dirs {
-		command(t, previous.program(t), "snapshot", "restore", release{operatorLimits}.testdata(backup),
-			"--id", fmt.Sprint("n", i+1), "--data-dir", dir, "--peers", c.peers())
+	for i := range absent {
+		c.launch(i, previous.program(t))
 	}
-	c.startNodes(absent)
+	peers, err := cluster.ParsePeers(c.peers())
+	testutil.Must(t, err)
+	cfg := cluster.NewConfig(peers[absent].ID, c.dirs[absent], peers...)
+	cfg.Host.Level = level
+	cfg.Logger = nil
+	standIn, err := cluster.Open(t.Context(), cfg)
+	testutil.Must(t, err)
+	defer standIn.Close()
 	c.awaitLevel(level)
 	return c
 }
