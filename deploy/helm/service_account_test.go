@@ -57,23 +57,21 @@ func TestServiceAccountsRestartNoPod(t *testing.T) {
 	}
 }
 
-// "helm upgrade --reuse-values" omits the values that the previous chart lacked.
+// "helm upgrade --reuse-values" omits the values that the chart of the first install lacked.
 func TestChartToleratesMissingServiceAccountValues(t *testing.T) {
 	if !reflect.DeepEqual(render(t, someToken, "serviceAccountTokens=null"), render(t, someToken)) {
 		t.Error("the objects differ from those with the default values")
 	}
 }
 
-func TestUpgradeCheckGetsIssuerAndImage(t *testing.T) {
-	args := func(values ...string) []string {
-		return only[*batchv1.Job](t, render(t, values...)).Spec.Template.Spec.Containers[0].Args
+// The check treats a new issuer and a new image like any other restart, so one upgrade can set both.
+func TestUpgradeCheckIgnoresIssuerAndImage(t *testing.T) {
+	argsWithoutHash := func(values ...string) []string {
+		args := only[*batchv1.Job](t, render(t, values...)).Spec.Template.Spec.Containers[0].Args
+		return slices.DeleteFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "--template-hash=") })
 	}
-	got := args(someIssuer, "image.repository=semanode,image.tag=nodes,image.jobsTag=jobs")
-	if !slices.Contains(got, "--issuer=https://issuer.example.com") || !slices.Contains(got, "--image=semanode:nodes") {
-		t.Errorf("the check has the arguments %q", got)
-	}
-	if got := strings.Join(args(), " "); strings.Contains(got, "--image") {
-		t.Errorf("without an issuer, the check has arguments that %s rejects: %s", previousRelease, got)
+	if got, want := argsWithoutHash(someIssuer, "image.tag=v2"), argsWithoutHash(); !slices.Equal(got, want) {
+		t.Errorf("the check has the arguments %q, want %q", got, want)
 	}
 }
 
@@ -87,10 +85,10 @@ func TestServiceAccountTokens(t *testing.T) {
 	h.Run("kubectl -n billing create serviceaccount api && kubectl -n billing create serviceaccount other")
 	h.done("installed")
 
-	h.wantStopped(someIssuer+",image.tag=v1.0.1", "first upgrade the image")
-	h.Run(h.docs(serviceAccountSection)[0])
+	h.Run(strings.Replace(h.docs(serviceAccountSection)[0], "--reuse-values", "--reuse-values --set image.tag=v1.0.1", 1))
 	h.Run("kubectl -n sema rollout status statefulset/semanode")
-	h.done("issuer set")
+	expectContains(t, h.field("pod/semanode-0", ".spec.containers[0].image"), ":v1.0.1")
+	h.done("issuer and image set in one upgrade")
 
 	h.lockFromPod("api", corev1.PodSucceeded)
 	expectContains(t, h.lockFromPod("other", corev1.PodFailed), `no identity in the access file has the subject "system:serviceaccount:billing:other"`)

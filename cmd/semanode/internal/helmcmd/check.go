@@ -58,25 +58,9 @@ func checkInitialMembers(pods []pod, want target) error {
 	return nil
 }
 
-// checkIssuer returns an error if the upgrade sets a new issuer and also changes the image. The running pods get the new
-// access file at once. If their release does not support issuers, they reject the file and cannot restart with it.
-func checkIssuer(r rollout) error {
-	for _, p := range r.restarted {
-		getsIssuer := r.issuer != "" && p.issuer != r.issuer
-		if getsIssuer && p.image != r.image {
-			return fmt.Errorf("it changes both the image and serviceAccountTokens.issuer of %s, and an older node cannot start with an issuer: "+
-				"first upgrade the image of all pods, then set the issuer", p.name)
-		}
-	}
-	return nil
-}
-
 func (c checker) decide(ctx context.Context, r rollout) (reason string, err error) {
 	if reason := r.exemption(); reason != "" {
 		return reason, nil
-	}
-	if err := checkIssuer(r); err != nil {
-		return "", err
 	}
 	result, err := quorum.Await(ctx, c.patience, c.query, r.check)
 	problem := cmp.Or(err, result.Problem)

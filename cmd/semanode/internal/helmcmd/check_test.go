@@ -167,25 +167,6 @@ func TestInitialMembersCannotChange(t *testing.T) {
 	}
 }
 
-func TestImageAndIssuerCannotChangeTogether(t *testing.T) {
-	t.Parallel()
-	const containers = `"spec":{"containers":[{"name":"proxy","image":"v2"},{"name":"semanode","image":"v1"}]},"metadata":`
-	withoutIssuer := strings.ReplaceAll(podsJSON("old old old", "uid"), `"metadata":`, containers)
-	withIssuer := strings.ReplaceAll(withoutIssuer, `"annotations":{`, `"annotations":{"semanode.io/issuer":"a",`)
-	run := func(pods, issuer, image, override string) error {
-		c := checker{api: servePods(t, pods), query: fakeCluster(t, "up up up")}
-		_, err := c.run(t.Context(), target{replicas: 3, templateHash: "new", issuer: issuer, image: image}, override)
-		return err
-	}
-	testutil.Must(t, run(withoutIssuer, "a", "v1", ""))
-	testutil.Must(t, run(withoutIssuer, "", "", ""))
-	testutil.Must(t, run(withIssuer, "a", "v2", ""))
-	expectFailure(t, run(withIssuer, "b", "v2", ""), "first upgrade the image")
-	err := run(withoutIssuer, "a", "v2", "")
-	expectFailure(t, err, "first upgrade the image")
-	testutil.Must(t, run(withoutIssuer, "a", "v2", codeIn(t, err)))
-}
-
 func TestAPIFailureStopsTheUpgrade(t *testing.T) {
 	t.Parallel()
 	forbidden := serveAPI(t, func(w http.ResponseWriter, _ *http.Request) {

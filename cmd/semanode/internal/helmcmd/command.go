@@ -42,8 +42,6 @@ allowed to list the pods of its namespace.` + output.DocsLink + "docs/operating/
 	flags.IntVar(&want.replicas, "replicas", 0, "number of pods after the upgrade")
 	flags.StringVar(&want.templateHash, "template-hash", "", "`HASH` of the new pod template")
 	flags.IntVar(&want.initialMembers, "initial-members", 0, "number of initial members after the upgrade, which must not change")
-	flags.StringVar(&want.issuer, "issuer", "", "`URL` of the issuer of service account tokens after the upgrade")
-	flags.StringVar(&want.image, "image", "", "`IMAGE` of the nodes after the upgrade, which must not change together with the issuer")
 	flags.StringVar(&override, "override", "", "`CODE` from a failed check of the same upgrade")
 	flags.StringVar(&api.accountDir, "service-account-dir", "", "`DIR` with the service account's token, ca.crt and namespace, if not the usual one")
 	remote := &connect.Flags{}

@@ -17,10 +17,6 @@ const (
 	hashAnnotation = "semanode.io/template-hash"
 	// initialMembersAnnotation is the chart's value initialMembers.
 	initialMembersAnnotation = "semanode.io/initial-members"
-	// issuerAnnotation is the chart's value serviceAccountTokens.issuer, if that is set.
-	issuerAnnotation = "semanode.io/issuer"
-	// nodeContainer is the name of the container that runs the node.
-	nodeContainer = "semanode"
 )
 
 // A pod is a pod of the release's StatefulSet.
@@ -31,9 +27,7 @@ type pod struct {
 	ordinal        int
 	templateHash   string
 	initialMembers string // empty if unknown
-	issuer         string
-	image          string
-	ready          bool // the Ready condition, which can stay true while the pod terminates
+	ready          bool   // the Ready condition, which can stay true while the pod terminates
 	terminating    bool
 }
 
@@ -50,24 +44,11 @@ type podList struct {
 			Annotations       map[string]string
 			DeletionTimestamp string
 		}
-		Spec   struct{ Containers []container }
 		Status struct{ Conditions []podCondition }
 	}
 }
 
 type podCondition struct{ Type, Status string }
-
-type container struct{ Name, Image string }
-
-// nodeImage returns the image of the node, which need not be the pod's only container.
-func nodeImage(containers []container) string {
-	for _, c := range containers {
-		if c.Name == nodeContainer {
-			return c.Image
-		}
-	}
-	return ""
-}
 
 // decodePods returns the StatefulSet's pods in a PodList, sorted by ordinal.
 func decodePods(body []byte) ([]pod, error) {
@@ -98,8 +79,6 @@ func decodePods(body []byte) ([]pod, error) {
 			ordinal:        ordinal,
 			templateHash:   meta.Annotations[hashAnnotation],
 			initialMembers: meta.Annotations[initialMembersAnnotation],
-			issuer:         meta.Annotations[issuerAnnotation],
-			image:          nodeImage(item.Spec.Containers),
 			ready:          slices.Contains(item.Status.Conditions, podCondition{"Ready", "True"}),
 			terminating:    meta.DeletionTimestamp != "",
 		})

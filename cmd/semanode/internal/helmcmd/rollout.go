@@ -14,9 +14,7 @@ import (
 type target struct {
 	replicas       int
 	templateHash   string
-	initialMembers int    // 0 if unknown
-	issuer         string // of service account tokens; empty if there is none
-	image          string // set only with issuer
+	initialMembers int // 0 if unknown
 }
 
 // A rollout predicts what the StatefulSet controller does to reach a target. A node's ID is the name of its pod.

@@ -68,11 +68,6 @@ spec:
             - --replicas={{ .Values.replicas }}
             - --initial-members={{ .Values.initialMembers }}
             - --template-hash={{ include "semanode.templateHash" . }}
-            {{- /* 24a90669 lacks these flags, and its image must still work without an issuer. */}}
-            {{- with include "semanode.issuer" . }}
-            - {{ print "--issuer=" . | quote }}
-            - {{ print "--image=" (include "semanode.image" $) | quote }}
-            {{- end }}
             - {{ print "--override=" .Values.upgradeCheck.override | quote }}
           {{- include "semanode.jobContainer" . | nindent 10 }}
       {{- if .Values.tls.enabled }}
