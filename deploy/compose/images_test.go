@@ -17,13 +17,13 @@ func run(t *testing.T, script string, args ...string) {
 }
 
 // oldImage is the image of the previous release.
-const oldImage = "semanode:24a90669"
+const oldImage = "semanode:52aee04e"
 
 // makeOldImage builds [oldImage].
 func makeOldImage(t *testing.T) {
 	t.Helper()
 	run(t, `
-		../../tests/compat/sources 24a90669 "$2"
+		../../tests/compat/sources 52aee04e "$2"
 		CGO_ENABLED=0 go build -C "$2" -trimpath -buildvcs=false -ldflags "-s -w" -o semanode ./cmd/semanode
 		go run ../image -tag "$1" -load "$2/image.tar" "$2/semanode"
 		docker load -q -i "$2/image.tar"`, oldImage, t.TempDir())

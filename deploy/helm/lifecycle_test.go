@@ -16,7 +16,7 @@ import (
 )
 
 // previousRelease is the release from which a rolling upgrade must work.
-const previousRelease = "24a90669"
+const previousRelease = "52aee04e"
 
 // TestLifecycle runs the commands in docs/operating/helm.md and the repairs in docs/operating/kubernetes.md, while an application holds
 // locks with its access token. It installs the previous release, and upgrades to this checkout as v1.0.1.

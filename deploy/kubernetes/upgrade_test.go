@@ -7,10 +7,10 @@ import (
 )
 
 // previousRelease is the release from which a rolling upgrade must work.
-const previousRelease = "24a90669"
+const previousRelease = "52aee04e"
 
 // TestUpgradeFromRelease upgrades an installation of the previous release in place while clients hold locks: first its
-// manifests, and then its image. The higher feature level then rules out a rollback.
+// manifests, and then its image. It then rolls the image back.
 func TestUpgradeFromRelease(t *testing.T) {
 	h := newHost(t)
 	h.Publish("v1.0.1")
@@ -43,6 +43,11 @@ func TestUpgradeFromRelease(t *testing.T) {
 	h.upgrade()
 	h.wantPods(3, "v1.0.1")
 	h.done("upgraded")
+
+	h.Edit(overlay, "v1.0.1", "previous")
+	h.upgrade()
+	h.wantPods(3, "previous")
+	h.done("rolled back to the previous image")
 
 	clients.AwaitProgress()
 	clients.Stop()
