@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Running nodes, clients and alert rules of 24a90669 send their users to the current manual.
+// Running nodes, clients and alert rules of 52aee04e send their users to the current manual.
 func TestLinksOfPreviousReleaseResolve(t *testing.T) {
 	t.Chdir(root)
 	for line := range strings.Lines(read(t, "tests/repotest/testdata/released_links.txt")) {
