@@ -20,8 +20,8 @@ jobs:
       matrix:
         target: [fuzz, vulncheck]
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
         with:
           go-version: stable
           cache-dependency-path: "**/go.sum"
@@ -44,15 +44,15 @@ jobs:
           soak-clients, suites, failpoint, mutations, detection, alerts, proxies, data-layers, web-chaos,
           spring-chaos, bench, docker, kubernetes, release, windows]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the version of a build and the released sources come from the Git history
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v7
         with:
           go-version: stable
           cache-dependency-path: "**/go.sum"
       - uses: ./.github/actions/java
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
