@@ -40,6 +40,10 @@ describe("a lease", { concurrency: true, skip: !bun && !deno }, () => {
 
       it("has the same time in each thread", options, (t) => start(t, "thread-clocks.js", clock).exited);
 
+      if (name === "Deno") {
+        it("needs a substitute for process.uptime", options, (t) => start(t, "deno-uptime.js").exited);
+      }
+
       it("has ended after a stop that outlasts the TTL", options, async (t) => {
         const { child, exited, firstOutput } = start(t, "stopped.js", name);
         await firstOutput;
