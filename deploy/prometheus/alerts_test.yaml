@@ -557,6 +557,21 @@ tests:
               summary: "Node a cannot write snapshots, so its log will grow until the disk is full."
               runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semasnapshotsfail
 
+  - name: SemaReadPanics fires on the first panic
+    interval: 15s
+    input_series:
+      - {series: 'sema_read_panics_total{job="sema", instance="a"}', values: 0x40 1x10}
+      - {series: 'sema_read_panics_total{job="sema", instance="b"}', values: 0x50}
+    alert_rule_test:
+      - {alertname: SemaReadPanics, eval_time: 10m10s, exp_alerts: []}
+      - alertname: SemaReadPanics
+        eval_time: 10m15s
+        exp_alerts:
+          - exp_labels: {job: sema, instance: a, severity: warning}
+            exp_annotations:
+              summary: "A read has failed because of a bug in node a. Locks are not affected."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semareadpanics
+
   - name: SemaMemoryScarce uses the limit of the smallest node
     interval: 15s
     input_series:
