@@ -103,6 +103,46 @@ func TestLeftoverProcessesGetGracePeriod(t *testing.T) {
 	})
 }
 
+// A process outlives the command and ignores SIGTERM. The command ignores it too, as long as the test lets it.
+func TestCanceledGroupGetsThreeWindDownPeriods(t *testing.T) {
+	testutil.Slow(t)
+	const windDown = time.Second
+	terminate := func(g *group) { g.forward(unix.SIGTERM) }
+	pause := func(*group) { time.Sleep(windDown) }
+	exit := func(g *group) {
+		_ = unix.Kill(g.pid, unix.SIGKILL)
+		waitInRealTime(t, "the command has exited", func() bool { g.reap(); return g.reaped })
+	}
+	for name, tc := range map[string]struct {
+		events []func(*group)
+		want   time.Duration // from the last event to the stop
+	}{
+		"no signal":                    {[]func(*group){exit}, windDown / 4},
+		"one SIGTERM":                  {[]func(*group){terminate, pause, exit}, 2 * windDown},
+		"repeated for the command":     {[]func(*group){terminate, pause, terminate, exit}, 3 * windDown},
+		"repeated after its exit":      {[]func(*group){terminate, exit, pause, terminate}, 2 * windDown},
+		"first SIGTERM after its exit": {[]func(*group){exit, terminate}, 3 * windDown},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := &Command{WindDown: windDown, Report: func(string) {}}
+				g, responds := startEcho(t, c, "trap '' TERM; exec 3<&0; cat <&3 & wait", endingLease{t.Context(), time.Now().Add(time.Hour)})
+				for _, event := range tc.events {
+					event(g)
+				}
+				began := time.Now()
+				g.supervise(nil, nil, nil)
+				if got := g.stopBegan.Sub(began); got != tc.want {
+					t.Errorf("the process was stopped after %v, want %v", got, tc.want)
+				}
+				if responds() {
+					t.Error("the process was not killed")
+				}
+			})
+		})
+	}
+}
+
 // waitInRealTime waits for a condition while virtual time stands still.
 func waitInRealTime(t *testing.T, condition string, holds func() bool) {
 	t.Helper()
