@@ -9,12 +9,14 @@ import (
 	"syscall"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/semanode/sema/internal/lib/text/shellquote"
 	"github.com/semanode/sema/internal/testutil"
 )
 
 // newSessionArg makes the test binary run a command in a new session and wait for it, as a program that is not a shell.
-// The next argument selects the command's output.
+// The next argument selects the command's output. With "hidden", the command has none, and /proc hides the program's files.
 const newSessionArg = "run-in-new-session"
 
 func init() {
@@ -37,6 +39,8 @@ func init() {
 		cmd.Stdout = os.NewFile(uintptr(pair[0]), "socket")
 	case "log":
 		cmd.Stdout, err = os.Create(filepath.Join(os.Getenv("D"), "own.log"))
+	case "hidden":
+		err = unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)
 	}
 	if err != nil {
 		panic(err)
@@ -119,6 +123,42 @@ func TestDaemonInOwnSessionOutlivesJob(t *testing.T) {
 			t.Run(name+"/"+event, func(t *testing.T) {
 				t.Parallel()
 				wantStepRunning(t, endJobWithChild(t, start+detachedChild, event), true)
+			})
+		}
+	}
+}
+
+// The files of an undumpable process are hidden like those of another user's, unless lock has CAP_SYS_PTRACE.
+func TestHiddenSessionIsWorkerUnlessShellStartedIt(t *testing.T) {
+	t.Parallel()
+	needPrograms(t, "bash", "setsid")
+	var withoutPtrace []string
+	if os.Geteuid() == 0 {
+		needPrograms(t, "setpriv")
+		withoutPtrace = strings.Fields("setpriv --bounding-set -sys_ptrace --inh-caps -sys_ptrace")
+	}
+	l := startLocks(t)
+	for name, tc := range map[string]struct {
+		start    string
+		survives bool
+	}{
+		"hidden parent":        {inNewSession("hidden"), false},
+		"hidden leader":        {inNewSession("none") + inNewSession("hidden"), false},
+		"child of a shell":     {"setsid " + inNewSession("hidden"), true},
+		"child of hidden bash": {`bash -c 'exec -a -bash "$@"' bash ` + inNewSession("hidden"), true},
+	} {
+		for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+			t.Run(name+"/"+sig.String(), func(t *testing.T) {
+				t.Parallel()
+				l := &locks{t, l.node, l.endpoints, l.Client}
+				dir := t.TempDir()
+				script := "export D=" + shellquote.Quote(dir) + `; exec >"$D/job.log" 2>&1; ` + tc.start + detachedChild + " & wait"
+				p := l.lockVia(withoutPtrace, t.Name(), []string{"--ttl", "1h", "--wind-down", "400ms"}, script)
+				pid := waitForDetachedChild(t, dir)
+				watchdog := watchdogOf(t, p.cmd.Process.Pid)
+				p.signal(sig)
+				waitUntilGone(t, []int{p.cmd.Process.Pid, watchdog})
+				wantStepRunning(t, pid, tc.survives)
 			})
 		}
 	}
