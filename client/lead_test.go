@@ -3,13 +3,17 @@ package client_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
@@ -198,6 +202,57 @@ func TestLeadLogsFailedWorkWithoutLogger(t *testing.T) {
 		}
 	})
 }
+
+func TestLeadLogsEachLossOnce(t *testing.T) {
+	defer slog.SetDefault(slog.Default())
+	outage := func(context.Context, any, func() error) error { return &sema.NotLeaderError{} }
+	for name, tc := range map[string]struct {
+		event func(*fakenode.Node)
+		drain time.Duration // how long the work continues after the event
+		want  int
+	}{
+		"no loss":             {func(*fakenode.Node) {}, time.Minute, 0},
+		"found by a renewal":  {func(node *fakenode.Node) { node.End("leader") }, time.Minute, 1},
+		"found by the unlock": {func(node *fakenode.Node) { node.End("leader") }, 0, 1},
+		"revocation":          {func(node *fakenode.Node) { node.RevokeHolder("leader", time.Hour) }, time.Minute, 1},
+		"outage":              {func(node *fakenode.Node) { node.Intercept(outage) }, time.Minute, 1},
+	} {
+		for _, hasLogger := range []bool{false, true} {
+			for _, duringShutdown := range []bool{false, true} {
+				t.Run(fmt.Sprintf("%s/logger=%v/shutdown=%v", name, hasLogger, duringShutdown), func(t *testing.T) {
+					var log testutil.Buffer
+					slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+					var logger hclog.Logger
+					if hasLogger {
+						logger = hclog.New(&hclog.LoggerOptions{Output: &log})
+					}
+					synctest.Test(t, func(t *testing.T) {
+						node := new(fakenode.Node)
+						local := transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: node})
+						defer local.Stop()
+						c := client.NewLocal(local, logger)
+						defer c.Close()
+						drained := make(chan struct{})
+						leader := startCandidate(t, c, func(context.Context, *client.Lock) error { <-drained; return nil })
+						if duringShutdown {
+							leader.cancel()
+						}
+						tc.event(node)
+						time.Sleep(tc.drain)
+						close(drained)
+						leader.stop()
+					})
+					if got := len(lossWarning.FindAllString(log.String(), -1)); got != tc.want {
+						t.Errorf("got %d warnings of a loss, want %d:\n%s", got, tc.want, &log)
+					}
+				})
+			}
+		}
+	}
+}
+
+// lossWarning matches the message in the formats of slog and hclog.
+var lossWarning = regexp.MustCompile(`msg="lock lost"|\[WARN\] +lock lost`)
 
 func TestLeadReleasesLockAtPanic(t *testing.T) {
 	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {

@@ -145,8 +145,22 @@ func (r *runner) warnUntil(returned <-chan struct{}, lock *Lock) {
 	}
 }
 
+// release also logs a loss that warnUntil has missed, because a shutdown had already canceled the work or because only the
+// release detects it.
 func (r *runner) release(ctx context.Context, lock *Lock) {
-	if err := lock.Unlock(ctx); err != nil && !reportsLoss(ctx, err) {
+	err := lock.Unlock(ctx)
+	loss := lock.lease.Interrupted()
+	if loss == nil && lock.lease.Lost() {
+		loss = sema.ErrLost
+	}
+	loggedByClient := r.client.hasLogger && loss != nil
+	canceledWork := errors.Is(context.Cause(lock.Context()), sema.ErrLost)
+	if reportsLoss(ctx, err) {
+		loss = err
+	} else if err != nil {
 		r.log.Warn("cannot release the lock, it expires after the TTL", "name", r.name, "error", err)
+	}
+	if loss != nil && !loggedByClient && !canceledWork {
+		r.log.Warn("lock lost", "name", r.name, "token", lock.Token(), "cause", loss)
 	}
 }
