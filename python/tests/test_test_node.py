@@ -46,6 +46,29 @@ def test_restarted_node_has_its_address_and_locks(temporary: Path) -> None:
     assert_removed(endpoint, temporary)
 
 
+def test_relative_path_in_a_flag_survives_a_change_of_directory(
+    temporary: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "node.yaml").write_text("log-level: warn\n")
+    monkeypatch.chdir(tmp_path)
+    with TestNode("--config", "node.yaml") as node:
+        monkeypatch.chdir(temporary)
+        node.stop()
+        node.start()
+
+
+@pytest.mark.skipif(os.name == "nt", reason="Windows cannot delete a working directory")
+def test_node_starts_after_its_working_directory_was_deleted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    deleted = tmp_path / "deleted"
+    deleted.mkdir()
+    monkeypatch.chdir(deleted)
+    with TestNode() as node:
+        deleted.rmdir()
+        node.stop()
+        node.start()
+    TestNode().close()
+
+
 def test_closed_node_rejects_further_use() -> None:
     node = TestNode()
     node.close()
