@@ -304,7 +304,8 @@ def test_ignoring_block_leaves_a_kept_lock_held(client: Client) -> None:
     assert is_free(client)
 
 
-def test_test_case_keeps_nothing(client: Client) -> None:
+@pytest.mark.parametrize("fixtures", [0, 1, 2])
+def test_test_case_keeps_nothing(client: Client, fixtures: int) -> None:
     class Case(DjangoTestCase):
         def runTest(self) -> None:
             with self.captureOnCommitCallbacks() as callbacks, atomic():
@@ -312,7 +313,10 @@ def test_test_case_keeps_nothing(client: Client) -> None:
                 assert is_free(client)
             assert callbacks == []
 
-    result = unittest.TestSuite([Case()]).run(unittest.TestResult())
+    with ExitStack() as blocks:
+        for _ in range(fixtures):
+            blocks.enter_context(atomic())
+        result = unittest.TestSuite([Case()]).run(unittest.TestResult())
     assert (result.testsRun, result.errors, result.failures) == (1, [], [])
 
 
@@ -404,7 +408,7 @@ def test_connection_gets_its_methods_back(client: Client) -> None:
         with atomic():
             run_block(client.lock("a"))
         assert connection.commit is commit and commit.call_count == 1
-    assert not vars(connection).keys() & {"commit", "rollback", "close", "savepoint_rollback"}
+    assert not vars(connection).keys() & {"commit", "rollback", "close", "savepoint", "savepoint_rollback"}
     with atomic():
         run_block(client.lock("a"))
     assert is_free(client)
@@ -645,6 +649,20 @@ def test_undone_check_does_not_let_a_lock_give_way(client: Client) -> None:
             raise KeyError
         with pytest.raises(SelfDeadlock):
             run_block(client.lock("b", also=["c"]))
+
+
+@pytest.mark.parametrize("earlier_check", [False, True])
+def test_explicit_savepoint_undoes_only_later_checks(client: Client, earlier_check: bool) -> None:
+    with atomic():
+        if earlier_check:
+            run_fenced(client.lock("earlier"))
+        savepoint = connections["default"].savepoint()
+        assert savepoint
+        run_fenced(client.lock("a"))
+        transaction.savepoint_rollback(savepoint)
+        with pytest.raises(SelfDeadlock):
+            run_block(client.lock("a", also=["b"]))
+        run_block(client.lock("earlier", also=["c"]))
 
 
 def test_check_of_an_earlier_transaction_does_not_let_a_lock_give_way(client: Client) -> None:
