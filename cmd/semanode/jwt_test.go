@@ -151,3 +151,9 @@ func TestMisplacedJWTIsRefusedAndHidden(t *testing.T) {
 		}
 	}
 }
+
+func TestNameMayContainTheApplicationsOwnJWT(t *testing.T) {
+	t.Parallel()
+	name := "refresh-lock:" + jwttest.ApplicationKey.Sign(nil)
+	semanode(t, "lock", name, "--endpoints", startEmbeddedNode(t).GRPCAddr(), "--", "true").mustSucceed(t)
+}

@@ -40,6 +40,9 @@ func NewKey(id string) Key {
 	return Key{id, jose.ES256, must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))}
 }
 
+// ApplicationKey signs JWTs that no node can accept, like the refresh tokens of an application.
+var ApplicationKey = Key{Algorithm: jose.HS256, Private: make([]byte, 32)}
+
 // Sign returns a new JWT, which by default expires in an hour.
 func (k Key) Sign(changes Claims) string {
 	claims := map[string]any{"iss": URL, "aud": []string{Audience}, "sub": Subject, "jti": rand.Text(),

@@ -1,6 +1,7 @@
 package secret
 
 import (
+	"encoding/base64"
 	"regexp"
 	"strings"
 )
@@ -13,6 +14,9 @@ const headerAndClaims = JWTPrefix + `[\w-]{8,}\.` + JWTPrefix + `[\w-]{8,}`
 var (
 	wholeJWT  = regexp.MustCompile(`^` + headerAndClaims + `\.[\w-]+$`)
 	jwtInText = regexp.MustCompile(headerAndClaims + `(\.[\w-]*)?`) // also matches a truncated JWT
+
+	// usableAlgorithm matches the decoded header of every JWT that a node can accept.
+	usableAlgorithm = regexp.MustCompile(`"alg"\s*:\s*"[RPE]S(256|384|512)"`)
 )
 
 // IsJWT reports whether a text has the form of a signed JWT. [Hide] hides every such text.
@@ -21,6 +25,22 @@ func IsJWT(text string) bool { return wholeJWT.MatchString(text) }
 // ContainsJWT reports whether a text contains a JWT, which may be truncated.
 func ContainsJWT(text string) bool {
 	return strings.Contains(text, "."+JWTPrefix) && jwtInText.MatchString(text) // the first test is much faster
+}
+
+// containsUsableJWT is like [ContainsJWT], but ignores a JWT whose algorithm no node accepts, such as HS256.
+func containsUsableJWT(text string) bool {
+	if !ContainsJWT(text) {
+		return false
+	}
+	// A match can begin before the header, as in "keyJob-eyJ...", so try each part at each of base64's four offsets.
+	for part := range strings.SplitSeq(strings.Join(jwtInText.FindAllString(text, -1), "."), ".") {
+		for offset := range min(4, len(part)) {
+			if decoded, _ := base64.RawURLEncoding.DecodeString(part[offset:]); usableAlgorithm.Match(decoded) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func hideJWTs(text string) string {

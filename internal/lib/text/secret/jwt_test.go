@@ -28,3 +28,24 @@ func TestJWTIsFoundAndHidden(t *testing.T) {
 		}
 	}
 }
+
+func TestJWTIsFoundAfterTextThatResemblesOne(t *testing.T) {
+	token := jwttest.NewKey("key").Sign(nil)
+	const page = "eyJvZmZzZXQiOjEwMH0."
+	for _, before := range []string{"keyJ", "keyJ-", "keyJo-", "keyJob-", page, page + page, jwttest.ApplicationKey.Sign(nil) + "/"} {
+		if !secret.ContainsToken(before + token) {
+			t.Errorf("no token was found after %s", before)
+		}
+	}
+}
+
+func TestJWTThatNoNodeAcceptsIsOnlyHidden(t *testing.T) {
+	for _, text := range []string{"refresh-lock:" + jwttest.ApplicationKey.Sign(nil), "report.eyJ0ZW5hbnQiOjF9.eyJtb250aCI6MTJ9"} {
+		if secret.Find(text) != "" || secret.ContainsToken(text) {
+			t.Errorf("%s is treated as an access token", text)
+		}
+		if hidden := secret.Hide(text); strings.Contains(hidden, "eyJ") {
+			t.Errorf("got %s", hidden)
+		}
+	}
+}

@@ -16,12 +16,12 @@ import (
 const Hidden = "(not shown)"
 
 // Find returns the kind of secret that text certainly contains, "an access token" or "a private key",
-// or "" if there is none.
+// or "" if there is none. A JWT counts only if a node could accept it.
 func Find(text string) string {
 	if hideKeys(text) != text {
 		return "a private key"
 	}
-	if ContainsJWT(text) {
+	if containsUsableJWT(text) {
 		return "an access token"
 	}
 	for word := range strings.FieldsFuncSeq(text, func(r rune) bool { return r >= utf8.RuneSelf || !isTokenChar(byte(r)) }) {
