@@ -19,6 +19,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/lib/text/secret"
 	"github.com/semanode/sema/internal/server/access"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/fuzz"
@@ -93,9 +94,13 @@ func TestJWTWithEachAlgorithmIsAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := trust(t, jwttest.KeySet(keys...))
 		for _, key := range keys {
-			id, _, err := c.Policy().ByJWT(key.Sign(jwttest.Claims{"aud": jwttest.Audience}))
+			token := key.Sign(jwttest.Claims{"aud": jwttest.Audience})
+			id, _, err := c.Policy().ByJWT(token)
 			if err != nil || id.Name() != "billing" {
 				t.Errorf("%s: got %v, %v", key.Algorithm, id, err)
+			}
+			if !secret.ContainsToken(token) {
+				t.Errorf("%s: the JWT could become a lock's name", key.Algorithm)
 			}
 		}
 	})
@@ -115,6 +120,7 @@ func TestInvalidJWTIsRejected(t *testing.T) {
 		for name, tc := range map[string]struct{ token, want string }{
 			"no expiry":            {firstKey.Sign(jwttest.Claims{"exp": nil}), `no "exp"`},
 			"expired":              {firstKey.Sign(jwttest.Claims{"exp": now - 60}), "clock shows 2000-01-01T00:00:00Z"},
+			"expired, unknown key": {secondKey.Sign(jwttest.Claims{"exp": now - 60, "sub": private}), "the JWT expired at"},
 			"not yet valid":        {firstKey.Sign(jwttest.Claims{"nbf": now + 61}), "clock shows 2000-01-01T00:00:00Z"},
 			"issued in the future": {firstKey.Sign(jwttest.Claims{"iat": now + 61}), "clock shows 2000-01-01T00:00:00Z"},
 			"no audience":          {firstKey.Sign(jwttest.Claims{"aud": nil}), "another audience"},

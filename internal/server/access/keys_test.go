@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/rsa"
+	"crypto/sha256"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
@@ -21,6 +22,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/lib/text/textfile"
 	"github.com/semanode/sema/internal/server/access"
 	"github.com/semanode/sema/internal/testutil"
@@ -41,6 +43,71 @@ func TestUnknownKeyCausesAFetch(t *testing.T) {
 		c.want(secondKey.Sign(nil), identity.ErrUnknownKey)
 		synctest.Wait()
 		c.want(secondKey.Sign(nil), nil)
+	})
+}
+
+func TestExpiredJWTCausesNoFetch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := trust(t, jwttest.KeySet(firstKey))
+		c.log.take()
+		write(t, c.keysFile, jwttest.KeySet(firstKey)+" ") // so that a fetch is logged
+		c.want(secondKey.AcceptedFor(0), sema.ErrUnauthenticated)
+		pass(10 * time.Second)
+		if c.logged("loaded the keys") > 0 {
+			t.Error("the keys were fetched")
+		}
+	})
+}
+
+func TestKeysMayShareAnID(t *testing.T) {
+	testutil.Slow(t)
+	withRSA := func(algorithm jose.SignatureAlgorithm) jwttest.Key {
+		return jwttest.Key{ID: "first", Algorithm: algorithm, Private: rsaKey()}
+	}
+	published := []jwttest.Key{withRSA(jose.RS256), withRSA(jose.PS256), firstKey, jwttest.NewKey("first")}
+	var set jose.JSONWebKeySet
+	for _, key := range published {
+		public := key.Public()
+		public.Algorithm = string(key.Algorithm)
+		set.Keys = append(set.Keys, public)
+	}
+	text, err := json.Marshal(set)
+	testutil.Must(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		c := trust(t, string(text))
+		for _, key := range published {
+			c.want(key.Sign(nil), nil)
+		}
+		c.want(withRSA(jose.RS512).Sign(nil), sema.ErrUnauthenticated)
+		c.want(jwttest.NewKey("first").Sign(nil), sema.ErrUnauthenticated)
+	})
+}
+
+func TestCertificateOfAKeyIsIgnored(t *testing.T) {
+	for _, member := range []string{`"x5c":["AAAA"]`, `"x5t":"AAAA"`, `"x5t#S256":"?"`, `"x5u":":"`} {
+		synctest.Test(t, func(t *testing.T) {
+			c := trust(t, strings.Replace(jwttest.KeySet(firstKey), `"kid"`, member+`,"kid"`, 1))
+			if err := c.check(firstKey.Sign(nil)); err != nil {
+				t.Errorf("with %s: %v", member, err)
+			}
+		})
+	}
+}
+
+// The name and the content of the file are those that 52aee04e writes.
+func TestSavedKeysBelongToTheirAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := trust(t, "")
+		c.Close()
+		sum := sha256.Sum256([]byte(jwttest.URL + "\n" + c.keysFile))
+		testutil.Must(t, os.Mkdir(c.savedKeys, 0o700))
+		write(t, filepath.Join(c.savedKeys, fmt.Sprintf("%x.json", sum[:16])), jwttest.KeySet(firstKey))
+		c.start()
+		c.want(firstKey.Sign(nil), nil)
+
+		write(t, c.file, jwttest.Issuers(c.keysFile+".moved")+billingByJWT)
+		testutil.Must(t, c.Reload())
+		c.want(firstKey.Sign(nil), identity.ErrUnknownKey)
 	})
 }
 
@@ -157,6 +224,7 @@ func TestUnusableKeysAreSkipped(t *testing.T) {
 	set, err := json.Marshal(map[string]any{"keys": []any{
 		map[string]any{"kty": "future", "kid": "unknown type"},
 		"not an object",
+		nil,
 		jose.JSONWebKey{KeyID: "weak", Key: &weak.PublicKey},
 		jose.JSONWebKey{KeyID: "symmetric", Key: []byte("secret")},
 		jose.JSONWebKey{KeyID: "private", Key: firstKey.Private},
