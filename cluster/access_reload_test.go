@@ -89,3 +89,23 @@ func TestMissingAccessFileKeepsRulesAndIsReported(t *testing.T) {
 		}
 	})
 }
+
+func TestNodeRestartsAfterARevocationAndReportsTheUndefinedName(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		s := startWithMetrics(t, 1, func(c *cluster.Config) { c.AccessFile = teamAccessFile(t) })
+		s.restartWith("n1", func(c *cluster.Config) {
+			s.register(c)
+			c.AccessFile = writeAccessFile(t, "identities: [{name: reader, tokens: ["+reader.Hash().String()+"]}]\n"+
+				"rules: [{who: [reader, worker], names: [a/], rights: [read]}]\n")
+		})
+		s.wantSum(1, "sema_access_file_rejected")
+		if _, err := s.clientAs(worker).Get(testContext(t), "a/1"); !errors.Is(err, sema.ErrUnauthenticated) {
+			t.Errorf("with the deleted token: got %v, want ErrUnauthenticated", err)
+		}
+		st, err := s.clientAs(reader).Status(testContext(t))
+		testutil.Must(t, err)
+		if got := st.Nodes[0].Warnings; !strings.Contains(got, "access file rejected") {
+			t.Errorf("the status has the warning %q, want one about the access file", got)
+		}
+	})
+}

@@ -150,6 +150,17 @@ func TestConfigCheckReadsTheAccessFile(t *testing.T) {
 	expectContains(t, r.mustFail(t, exitUsage), "access.yaml", "rulse")
 }
 
+func TestUndefinedNameFailsConfigCheckButNotServe(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "access.yaml")
+	must(t, writeWhole(file, []byte("identities: [{name: a, tokens: []}]\nrules: [{who: [a, deleted], rights: [admin]}]\n"), 0o600))
+	args := serveArgs(t, "--access-file", file)
+	expectContains(t, semanode(t, append([]string{"config", "check"}, args[1:]...)...).mustFail(t, exitUsage), "line 2: who", "deleted")
+	node := start(t, args...)
+	node.waitForStdout("is ready")
+	expectContains(t, node.stop().stderr, "access file rejected", "deleted")
+}
+
 func TestConfigCheckWarnsOfWildcard(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "access.yaml")
 	must(t, os.WriteFile(file, []byte("identities: [{name: a, tokens: []}]\nrules: [{who: [a], names: [billing/*], rights: [read]}]\n"), 0o600))

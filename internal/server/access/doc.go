@@ -7,7 +7,7 @@
 // values and reports all errors at once, with line numbers. A [Policy] is the immutable content of
 // one version of the file. A [Control] holds the current policy and replaces it when the file
 // changes. If the new file is unreadable or invalid, the Control logs an error and keeps the
-// previous rules.
+// previous rules. It still revokes the credentials that were evidently deleted.
 //
 // # Access tokens
 //

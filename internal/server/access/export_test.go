@@ -27,7 +27,7 @@ func (c *Control) Clients(name string) (of, identities int) {
 
 // AfterRejection returns what remains of a policy if a Control rejects the given file, or p if the file is valid.
 func AfterRejection(p *Policy, file string) *Policy {
-	if _, listed, _ := parseWithCredentials([]byte(file)); listed != nil {
+	if _, listed, err := parseWithCredentials([]byte(file)); err != nil && listed != nil {
 		p, _ = p.retaining(listed)
 	}
 	return p

@@ -1,6 +1,7 @@
 package access_test
 
 import (
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -48,7 +49,12 @@ func TestRejectedFileRevokesDeletedSubjects(t *testing.T) {
 		"subject replaced":              {[]string{"ns:web", "ns:new", "[api,", "[typo,"}, "web"},
 		"issuer renamed":                {[]string{"cloud", "renamed", "[api,", "[typo,"}, ""},
 		"issuer misspelled":             {[]string{"- issuer: cloud", "- issuer: clod"}, ""},
-		"issuer deleted":                {[]string{oneIssuer, ""}, ""},
+		"issuer deleted":                {[]string{oneIssuer, ""}, "api web"},
+		"issuer except for its dash":    {[]string{oneIssuer, "issuers:\n  -\n"}, "api web"},
+		"issuer replaced":               {[]string{oneIssuer, otherIssuer}, "api web"},
+		"issuer renamed in one place":   {[]string{"name: cloud", "name: renamed"}, ""},
+		"issuer without its audience":   {[]string{"audience: sema", "audience:"}, ""},
+		"deletion and an empty url":     {[]string{apiIdentity, "", "url: " + issuerURL, "url:"}, "api"},
 		"issuer without its url":        {[]string{"url: " + issuerURL, "url:"}, ""},
 		"all values of a template":      {[]string{"ns:api", "", "ns:web", ""}, ""},
 		"deletion and a typo":           {[]string{apiIdentity, "", "audience", "audienc"}, ""},
@@ -81,6 +87,35 @@ func TestTypoOrTruncationRevokesNoSubject(t *testing.T) {
 			if got := revokedSubjects(access.AfterRejection(policy, damaged)); got != "" {
 				t.Errorf("%s is locked out by:\n%s", got, damaged)
 			}
+		}
+	}
+}
+
+func TestDeletionRevokesInAnyOrderOfSections(t *testing.T) {
+	sections := []string{oneIssuer, subjectIdentities, subjectRules}
+	for _, order := range [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
+		text := sections[order[0]] + sections[order[1]] + sections[order[2]]
+		for deleted, want := range map[string]string{apiIdentity: "api", webIdentity: "web", oneIssuer: "api web"} {
+			file := strings.Replace(text, deleted, "", 1)
+			if got := revokedSubjects(access.AfterRejection(parse(t, text), file)); got != want {
+				t.Errorf("revoked %q, want %q, with:\n%s", got, want, file)
+			}
+		}
+	}
+}
+
+func TestUnlikelySubjectIsLiteralAndCausesWarning(t *testing.T) {
+	for subject, warns := range map[string]bool{
+		"repo:acme/*": true, "“ns:web”": true, "‘ns:web’": true, "ns:web\u00a0": true, "ns:\u200bweb": true, "ns:web ": true,
+		"ref:größe": false, "CN=O'Brien, O=Acme": false,
+	} {
+		p := parse(t, strings.Replace(subjectFile, "ns:web", subject, 1))
+		got := strings.Join(p.Warnings(), "\n")
+		if (got != "") != warns || (warns && !strings.HasPrefix(got, fmt.Sprintf("line 11: %q is a literal subject", subject))) {
+			t.Errorf("%q: got the warning %q", subject, got)
+		}
+		if !p.HasSubject(issuerURL, subject) || p.HasSubject(issuerURL, "ns:web") {
+			t.Errorf("%q is not a literal subject", subject)
 		}
 	}
 }

@@ -64,6 +64,8 @@ func TestRejectedFileRevokesDeletedCredentials(t *testing.T) {
 		"hash except for its quotes":   {edited(shopToken.Hash().String(), ""), "shop"},
 		"certificate name":             {edited("      cn: [jobs]\n", ""), "jobs"},
 		"rules first":                  {allRules + "identities:\n" + jobsIdentity + shopIdentity + allGroups, "billing"},
+		"identities last":              {allRules + allGroups + "identities:\n" + jobsIdentity + shopIdentity, "billing"},
+		"last identity of the file":    {allRules + allGroups + "identities:\n" + billingIdentity + jobsIdentity, "shop"},
 		"token moved to an identity":   {edited(billingIdentity, "", "tokens: [", "tokens: ["+billingHash+", "), ""},
 		"rule misspells an identity":   {edited("[billing,", "[biling,"), ""},
 		"second list of identities":    {"identities:\n  - {name: new, tokens: []}\n" + completeFile, ""},
@@ -131,11 +133,16 @@ func TestRejectedFileAddsNoCredential(t *testing.T) {
 	})
 }
 
-// damagedCopies returns every truncation of text, and every copy that lacks, gains or changes one character. It
-// omits "#", which turns a line into a comment on purpose.
+// damagedCopies returns every copy of text that lacks, gains or changes one character. It omits "#", which turns a line
+// into a comment on purpose. If text ends with its rules, it also returns every truncation. Other truncations can equal a
+// deletion.
 func damagedCopies(text string) (copies []string) {
+	endsWithRules := strings.HasSuffix(text, "rights: [admin]}\n")
 	for i := range len(text) {
-		copies = append(copies, text[:i], text[:i]+text[i+1:])
+		if endsWithRules {
+			copies = append(copies, text[:i])
+		}
+		copies = append(copies, text[:i]+text[i+1:])
 		for _, c := range "x \n\t-:,[]{}\"'~" {
 			copies = append(copies, text[:i]+string(c)+text[i:], text[:i]+string(c)+text[i+1:])
 		}
