@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/cluster/internal/history"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/internal/core/apierror"
 	"github.com/semanode/sema/internal/lib/wakeup"
@@ -74,7 +75,9 @@ func (q historyQuery[Result]) run(ctx context.Context, b backend, req wire.Histo
 	}
 	req.MinIndex = b.machine.Progress().Index
 	result, err = q.local()
-	onlyThisNode := func(g sema.HistoryGap) bool { return g.Reason != "retention" && g.Reason != "restore" }
+	onlyThisNode := func(g sema.HistoryGap) bool {
+		return g.Reason != "retention" && g.Reason != "restore" && !isSummarized(g)
+	}
 	if err != nil || !slices.ContainsFunc(q.gaps(result), onlyThisNode) {
 		return result, err
 	}
@@ -95,10 +98,15 @@ func (q historyQuery[Result]) run(ctx context.Context, b backend, req wire.Histo
 	return result, nil
 }
 
-// covers reports whether each of the inner gaps lies within one of the outer ones.
+// isSummarized reports whether a gap only hides summaries from the caller. Every node has such gaps, and they differ
+// between pages, so they must not decide which node responds.
+func isSummarized(g sema.HistoryGap) bool { return g.Reason == history.ReasonSummarized }
+
+// covers reports whether each of the inner gaps lies within one of the outer ones. It ignores hidden summaries.
 func covers(outer, inner []sema.HistoryGap) bool {
 	return !slices.ContainsFunc(inner, func(g sema.HistoryGap) bool {
-		return !slices.ContainsFunc(outer, func(o sema.HistoryGap) bool { return !g.From.Before(o.From) && !g.To.After(o.To) })
+		contains := func(o sema.HistoryGap) bool { return !isSummarized(o) && !g.From.Before(o.From) && !g.To.After(o.To) }
+		return !isSummarized(g) && !slices.ContainsFunc(outer, contains)
 	})
 }
 

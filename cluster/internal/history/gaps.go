@@ -18,6 +18,10 @@ const (
 	reasonRestore   = "restore"
 )
 
+// ReasonSummarized is the reason of the gap that replaces the summaries which a caller may read only in part. It depends
+// on the caller, and is never stored.
+const ReasonSummarized = "summarized"
+
 // A gap is a period in which locks may have ended without a record. From is 0 for the start of the cluster.
 type gap struct {
 	From   int64  `json:"from"`

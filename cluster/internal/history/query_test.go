@@ -128,7 +128,7 @@ func TestLargePageEndsEarly(t *testing.T) {
 	}
 }
 
-func TestMatchesOnlyByReadableNamesAndOwners(t *testing.T) {
+func TestMatchesOnlyByReadableNames(t *testing.T) {
 	n := newNode(t)
 	token := n.acquire("secret", &sema.Terms{Also: sema.NewParts(sema.Part{Name: "open/a"})})
 	for range 2 { // held, then released
@@ -141,16 +141,36 @@ func TestMatchesOnlyByReadableNamesAndOwners(t *testing.T) {
 		}
 		n.release("secret", token)
 	}
-	n.index = 100
+}
+
+func TestPartlyReadableSummaryBecomesAGap(t *testing.T) {
+	n := newNode(t)
+	n.pass(time.Hour)
 	for i := range 1100 {
 		n.inject(fmt.Sprint("job/", i), 0, sema.EndReleased)
 	}
-	h := n.query(sema.HistoryQuery{Owner: "guess"}, "job/7")
-	if len(h.Summaries) == 0 || h.Summaries[0].Owners != nil {
-		t.Errorf("got %+v, want summaries without owners", h.Summaries)
+	gap := []sema.HistoryGap{{From: n.now(), To: n.now(), Reason: "summarized"}}
+	for _, tc := range []struct {
+		query  sema.HistoryQuery
+		within string
+		want   []sema.HistoryGap
+	}{
+		{sema.HistoryQuery{}, "job/7", gap},
+		{sema.HistoryQuery{Prefix: "job/1099", Exact: true}, "job/1", gap},
+		{sema.HistoryQuery{Owner: "guess"}, "job/7", gap}, // the result must not confirm or rule out an owner
+		{sema.HistoryQuery{Since: n.now().Add(time.Second)}, "job/7", nil},
+		{sema.HistoryQuery{}, "open/", nil},
+	} {
+		if h := n.query(tc.query, tc.within); len(h.Summaries) > 0 || !slices.Equal(h.Coverage.Gaps, tc.want) {
+			t.Errorf("%+v within %s: got %+v and the gaps %+v", tc.query, tc.within, h.Summaries, h.Coverage.Gaps)
+		}
+		r, err := n.Rank(t.Context(), tc.query, []string{tc.within}, sema.ByHeld)
+		if err != nil || r.Approximate || !slices.Equal(r.Coverage.Gaps, tc.want) {
+			t.Errorf("%+v within %s: got a ranking with Approximate = %v and the gaps %+v, %v", tc.query, tc.within, r.Approximate, r.Coverage.Gaps, err)
+		}
 	}
-	if h := n.query(sema.HistoryQuery{}, "open/"); len(h.Summaries) > 0 {
-		t.Errorf("unreadable summaries: %+v", h.Summaries)
+	if h := n.query(sema.HistoryQuery{Prefix: "job/7"}, "job/"); summarized(h) != 100 || len(h.Coverage.Gaps) > 0 {
+		t.Errorf("a reader of the whole summary got %+v and the gaps %+v", h.Summaries, h.Coverage.Gaps)
 	}
 }
 

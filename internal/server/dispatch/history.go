@@ -58,11 +58,15 @@ func (r *request) narrowHistory(req *wire.HistoryRequest) error {
 			return err
 		}
 	}
+	if r.auth != nil && len(req.Within) == 0 {
+		// A summary can cover more than the query's prefix, so the node needs all readable prefixes. One exists, or the
+		// request would have been denied.
+		r.within, _ = r.auth.id.Within(r.command.right, "")
+	}
 	return r.narrow(&req.Within)
 }
 
-// redactHistory hides the names of multi-locks that the caller may not read, and the owners in a summary of a prefix
-// that it may read only in part.
+// redactHistory hides the names of multi-locks that the caller may not read.
 func (c *Caller) redactHistory(page *sema.History) {
 	if c.mayRead("") {
 		return
@@ -74,12 +78,6 @@ func (c *Caller) redactHistory(page *sema.History) {
 			if !c.mayRead(p.Name) {
 				r.Parts[j] = sema.Part{Name: sema.HiddenName}
 			}
-		}
-	}
-	for i := range page.Summaries {
-		if s := &page.Summaries[i]; !c.mayRead(s.Name) {
-			s.Owners = nil
-			s.MoreOwners = true
 		}
 	}
 }

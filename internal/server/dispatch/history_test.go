@@ -25,12 +25,7 @@ type revealingBackend struct {
 
 func (b *revealingBackend) History(_ context.Context, req wire.HistoryRequest) (sema.History, error) {
 	b.within = req.Within
-	return sema.History{
-		Records: []sema.HistoryRecord{{Parts: []sema.Part{{Name: "secret"}, {Name: "mine/a"}}}},
-		Summaries: []sema.HistorySummary{
-			{Usage: sema.Usage{Name: "mi", Prefix: true}, Owners: []string{"spy"}},
-			{Usage: sema.Usage{Name: "mine/", Prefix: true}, Owners: []string{"me"}},
-		}}, nil
+	return sema.History{Records: []sema.HistoryRecord{{Parts: []sema.Part{{Name: "secret"}, {Name: "mine/a"}}}}}, nil
 }
 
 func (b *revealingBackend) Rank(_ context.Context, req wire.RankRequest) (sema.Ranking, error) {
@@ -76,13 +71,8 @@ func TestHistorianShowsOnlyReadableNames(t *testing.T) {
 		}
 		backend.within = nil
 	}
-	page, err := c.History(t.Context(), wire.HistoryRequest{})
-	check(page, err, sema.History{
-		Records: []sema.HistoryRecord{{Parts: []sema.Part{{Name: sema.HiddenName}, {Name: "mine/a"}}}},
-		Summaries: []sema.HistorySummary{
-			{Usage: sema.Usage{Name: "mi", Prefix: true}, MoreOwners: true},
-			{Usage: sema.Usage{Name: "mine/", Prefix: true}, Owners: []string{"me"}},
-		}})
+	page, err := c.History(t.Context(), wire.HistoryRequest{HistoryQuery: sema.HistoryQuery{Prefix: "mine/a"}})
+	check(page, err, sema.History{Records: []sema.HistoryRecord{{Parts: []sema.Part{{Name: sema.HiddenName}, {Name: "mine/a"}}}}})
 	ranking, err := c.Rank(t.Context(), wire.RankRequest{HistoryRequest: wire.HistoryRequest{Within: []string{"m", "secret"}}})
 	check(ranking, err, sema.Ranking{Names: []sema.Usage{{Name: "mine/a"}}, Approximate: true})
 	deadlocks, err := c.Deadlocks(t.Context(), wire.DeadlocksRequest{})
