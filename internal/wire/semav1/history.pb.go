@@ -315,7 +315,7 @@ func (x *HistoryRequest) GetMinIndex() uint64 {
 type HistoryResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Records []*HistoryRecord       `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
-	// The summaries that may include a matching lock.
+	// The summaries that may include a matching lock. One that the caller may read only in part is a gap instead.
 	Summaries []*HistorySummary `protobuf:"bytes,2,rep,name=summaries,proto3" json:"summaries,omitempty"`
 	Coverage  *HistoryCoverage  `protobuf:"bytes,3,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	// Empty on the last page. A short page need not be the last.
@@ -1002,8 +1002,8 @@ type HistoryGap struct {
 	// Absent if the gap extends to the start of the cluster.
 	From *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
 	To   *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
-	// "retention", "snapshot", "overflow", "disk", "damaged", "disabled", "crash" or "restore". Later versions
-	// may add others.
+	// "retention", "snapshot", "overflow", "disk", "damaged", "disabled", "crash", "restore", or "summarized" (together
+	// with names that the caller may not read). Later versions may add others.
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The ID of another node that has the records of this period, if the leader found one.
 	RecordedBy    string `protobuf:"bytes,4,opt,name=recorded_by,json=recordedBy,proto3" json:"recorded_by,omitempty"`
