@@ -173,6 +173,9 @@ func (g *holdGuard) run(ctx context.Context) {
 			g.lease.Lose()
 			return
 		default: // transient failure; retry until the lease expires
+			if errors.Is(err, ErrUnauthenticated) || errors.Is(err, ErrDenied) {
+				g.lease.NoteRejection(err)
+			}
 			next.Reset(ttl / 20)
 		}
 	}

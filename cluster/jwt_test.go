@@ -169,6 +169,58 @@ func TestExpiryEndsAWatchWhoseJWTIsNotReplaced(t *testing.T) {
 	})
 }
 
+func TestExpiredJWTWithRetiredKeyFailsTheCall(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := startWithIssuer(t, 3).connect(client.Config{Token: nextIssuerKey.AcceptedFor(-time.Hour)})
+		_, err := c.Lock(testContext(t), "job", client.LockOptions{})
+		if !errors.Is(err, sema.ErrUnauthenticated) || !strings.Contains(err.Error(), "the JWT expired at") {
+			t.Errorf("got %v, want an error about the expiry", err)
+		}
+	})
+}
+
+// wrappedService hides that a Service is a client, so that Isolate renews its lock with Touch.
+type wrappedService struct{ sema.Service }
+
+func TestLossNamesTheExpiredJWT(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		h := startWithIssuer(t, 3)
+		h.killFollower()
+		connect := func() *client.Client { return h.connect(client.Config{Token: issuerKey.AcceptedFor(10 * time.Second)}) }
+		check := func(what string, err error) {
+			t.Helper()
+			// ErrUnauthenticated would suggest that the work never ran.
+			if !errors.Is(err, sema.ErrLost) || errors.Is(err, sema.ErrUnauthenticated) || !strings.Contains(err.Error(), "the JWT expired at") {
+				t.Errorf("%s: got %v, want a loss that names the expiry", what, err)
+			}
+		}
+		lock, err := connect().Lock(t.Context(), "job", client.LockOptions{})
+		testutil.Must(t, err)
+		<-lock.Context().Done()
+		check("the cause", context.Cause(lock.Context()))
+		check("Detach", lock.Detach(t.Context()))
+
+		work := func(ctx context.Context, _ sema.Info) (int, error) { <-ctx.Done(); return 0, nil }
+		_, err = sema.Isolate(t.Context(), connect(), "isolated", "me", work, sema.IsolateOptions{})
+		check("Isolate", err)
+		_, err = sema.Isolate(t.Context(), wrappedService{connect()}, "wrapped", "me", work, sema.IsolateOptions{})
+		check("Isolate with another Service", err)
+	})
+}
+
+func TestLossNamesTheRemovedPermission(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		h := startWithIssuer(t, 1)
+		lock, err := h.clientAs(worker).Lock(t.Context(), "job", client.LockOptions{})
+		testutil.Must(t, err)
+		testutil.Must(t, jwttest.Replace(h.cfgs["n1"].AccessFile, strings.Replace(jwtRules(h.keysFile), "read, acquire", "read", 1)))
+		<-lock.Context().Done()
+		if cause := context.Cause(lock.Context()); !errors.Is(cause, sema.ErrLost) || !strings.Contains(cause.Error(), sema.ErrDenied.Error()) {
+			t.Errorf("got %v, want a loss that names the denial", cause)
+		}
+	})
+}
+
 func TestUnknownKeyIsClosedAtOnceAndExecutesNothing(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startWithIssuer(t, 3)
@@ -264,13 +316,17 @@ func TestJWTAppearsInNoLockErrorLogOrTrace(t *testing.T) {
 		}{
 			{issuerKey.Sign(nil), "job/" + token, "me", sema.ErrInvalid},
 			{issuerKey.Sign(nil), "job", token, sema.ErrInvalid},
+			{issuerKey.Sign(nil), "refresh-lock:" + jwttest.ApplicationKey.Sign(nil), "me", nil},
 			{token, "job", "me", sema.ErrUnauthenticated},
 			{issuerKey.Sign(jwttest.Claims{"sub": token}), "job", "me", sema.ErrUnauthenticated},
 		} {
 			c := h.connect(client.Config{Token: tc.credential, TracerProvider: provider})
-			_, err := c.Lock(testContext(t), tc.name, client.LockOptions{Owner: tc.owner})
+			lock, err := c.Lock(testContext(t), tc.name, client.LockOptions{Owner: tc.owner})
 			if !errors.Is(err, tc.want) {
 				t.Errorf("got %v, want %v", err, tc.want)
+			}
+			if err == nil {
+				testutil.Must(t, lock.Unlock(testContext(t)))
 			}
 			_, isolateErr := sema.Isolate(testContext(t), c, tc.name, tc.owner, work, sema.IsolateOptions{})
 			shown = append(shown, err, isolateErr)

@@ -14,6 +14,7 @@ package lease
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"sync"
 	"time"
@@ -38,7 +39,8 @@ type Lease struct {
 	gone  bool          // see MarkGone
 	stop  *interruption // nil unless Interrupt was called
 
-	observer Observer // nil once it has been notified
+	rejection error    // of a renewal since the last extension; see NoteRejection
+	observer  Observer // nil once it has been notified
 }
 
 // interruption is a scheduled cancellation of a lease's context.
@@ -168,8 +170,17 @@ func (l *Lease) ExtendAt(now, sent boottime.Time) bool {
 	}
 	if sent.Sub(l.sent) > 0 {
 		l.sent = sent
+		l.rejection = nil
 	}
 	return true
+}
+
+// NoteRejection records that the cluster has rejected the credentials of a renewal. If the lease is lost before its next
+// extension, the cause has the text of err. It does not match err, which callers take to mean that no work has run.
+func (l *Lease) NoteRejection(err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.rejection = err
 }
 
 // Check ends the lease if it has expired, and reports whether it has ended.
@@ -226,6 +237,16 @@ func (l *Lease) Lost() bool {
 	return l.lost
 }
 
+// Loss returns why the lease was lost, or nil if it was not.
+func (l *Lease) Loss() error {
+	if !l.Lost() {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.cause
+}
+
 // Ended reports whether the lease has ended. Unlike Check, it does not read the clocks.
 func (l *Lease) Ended() bool {
 	l.mu.Lock()
@@ -243,6 +264,9 @@ func (l *Lease) end(lost bool) {
 	l.lost = lost
 	l.timer.Stop()
 	if lost {
+		if l.rejection != nil && !l.gone {
+			l.cause = fmt.Errorf("%w: renewal rejected: %v", l.cause, l.rejection)
+		}
 		l.cancel(l.cause)
 		l.notify(l.cause)
 	} else {

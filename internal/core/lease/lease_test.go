@@ -228,3 +228,25 @@ func TestInterruptionAfterTheEndHasNoEffect(t *testing.T) {
 		}
 	})
 }
+
+func TestRejectionExplainsOnlyTheExpiryThatFollows(t *testing.T) {
+	for name, tc := range map[string]struct {
+		then func(*lease.Lease)
+		want string
+	}{
+		"expired":  {func(*lease.Lease) {}, errLost.Error() + ": renewal rejected: unknown token"},
+		"extended": {func(l *lease.Lease) { l.Extend(boottime.Now()) }, errLost.Error()},
+		"gone":     {func(l *lease.Lease) { l.MarkGone(errLost) }, errLost.Error()},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l := lease.New(t.Context(), boottime.Now(), time.Minute, errLost)
+			l.NoteRejection(errors.New("unknown token"))
+			time.Sleep(time.Second)
+			tc.then(l)
+			<-l.Context().Done()
+			if cause := context.Cause(l.Context()); !errors.Is(cause, errLost) || cause.Error() != tc.want || l.Loss() != cause {
+				t.Errorf("%s: got the cause %q and the loss %q, want %q", name, cause, l.Loss(), tc.want)
+			}
+		})
+	}
+}
