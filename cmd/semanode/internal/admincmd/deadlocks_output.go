@@ -26,7 +26,14 @@ func (r deadlockReport) text(p output.Printer) string {
 		for _, w := range d.Waiters {
 			fmt.Fprintf(&b, "  %s waits for %q\n", output.Quote(w.Owner), w.WaitingFor)
 			for _, name := range w.Holds {
-				fmt.Fprintf(&b, "    and holds %q", name)
+				switch holder, known := w.HeldBy[name]; {
+				case !known:
+					fmt.Fprintf(&b, "    while its job holds %q", name)
+				case holder != w.Owner:
+					fmt.Fprintf(&b, "    under %s, which holds %q", output.Quote(holder), name)
+				default:
+					fmt.Fprintf(&b, "    and holds %q", name)
+				}
 				if since, ok := w.HeldSince[name]; ok {
 					b.WriteString(", held since " + p.Time(since))
 				}
@@ -58,7 +65,7 @@ func (r deadlockReport) printTable(p output.Printer, now time.Time) error {
 				if since, ok := w.HeldSince[name]; ok {
 					held = output.Age(now.Sub(since))
 				}
-				t.Row(name, w.Owner, "holding", held, number, suspected)
+				t.Row(name, w.HeldBy[name], "holding", held, number, suspected)
 			}
 			t.Row(w.WaitingFor, w.Owner, "waiting", "", number, suspected)
 		}
