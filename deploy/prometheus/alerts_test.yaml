@@ -493,6 +493,22 @@ tests:
               summary: "sema reports fewer holders of scheduler than the expected 1. Work may have stopped."
               runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaholdersmissing
 
+  - name: SemaHoldersMissing works if the targets differ only in their label "name"
+    interval: 15s
+    input_series:
+      - {series: 'sema_lock_holders_expected{job="sema", instance="proxy", name="pod-a", exported_name="shards/"}', values: 2x20}
+      - {series: 'sema_lock_holders_expected{job="sema", instance="proxy", name="pod-b", exported_name="shards/"}', values: 2x20}
+      - {series: 'sema_lock_holders{job="sema", instance="proxy", name="pod-a", exported_name="shards/"}', values: 1x20}
+      - {series: 'sema_lock_holders{job="sema", instance="proxy", name="pod-b", exported_name="shards/"}', values: 1x20}
+    alert_rule_test:
+      - alertname: SemaHoldersMissing
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {job: sema, name: shards/, severity: critical}
+            exp_annotations:
+              summary: "sema reports fewer holders of shards/ than the expected 2. Work may have stopped."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaholdersmissing
+
   - name: SemaDeadlock fires after a minute and ignores shorter deadlocks
     interval: 15s
     input_series:
@@ -720,7 +736,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, instance: a, severity: warning}
             exp_annotations:
-              summary: "Node a rejected its access file. The previous tokens still work, and the node would not restart."
+              summary: "Node a rejected its access file. A deleted token may still work, and the node may not restart."
               runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaaccessfilerejected
 
   - name: SemaIssuerKeysStale fires after ten minutes
