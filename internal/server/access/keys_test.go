@@ -94,7 +94,7 @@ func TestCertificateOfAKeyIsIgnored(t *testing.T) {
 	}
 }
 
-// The name and the content of the file are those that 52aee04e writes.
+// The name and the content of the file are a stored format: the keys must survive an upgrade during an outage.
 func TestSavedKeysBelongToTheirAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := trust(t, "")
