@@ -27,7 +27,7 @@ func TestDeadlockReportOutlastsLeaderChange(t *testing.T) {
 
 	emptyReports.Store(2)
 	p.hasTotals("1 1 0 ?")
-	p.shows("#deadlocks", "job-a holds accounts", "may be out of date")
+	p.shows("#deadlocks", "while its job holds accounts", "may be out of date")
 	p.hasTotals("1 1 0 1")
 	p.until(`!window.wasHidden`)
 	p.shows("#deadlocks", "revoke its holder")
@@ -52,7 +52,7 @@ func TestResolvedDeadlockAdvisesNoRevocation(t *testing.T) {
 	c := startNodes(t, 1, "")
 	p := open(t, c.url(0))
 	end := c.deadlock(c.client(0), c.client(0))
-	p.shows("#deadlocks", "job-a holds accounts", "revoke its holder")
+	p.shows("#deadlocks", "while its job holds accounts", "revoke its holder")
 	p.until(`!new MutationObserver(() => {
 		if (deadlocks.innerText.includes('may be out of date')) window.outdatedText ??= deadlocks.innerText;
 	}).observe(deadlocks, {attributes: true, subtree: true})`)

@@ -86,8 +86,8 @@ func TestIncident(t *testing.T) {
 
 	// Are two jobs waiting for each other?
 	end := c.deadlock(c.client(0), c.client(1))
-	p.shows("#deadlocks", "1 suspected deadlock", "job-a holds accounts and waits for <b>orders",
-		"job-b holds <b>orders and waits for accounts", "multi-lock")
+	p.shows("#deadlocks", "1 suspected deadlock", "job-a waits for <b>orders while its job holds accounts",
+		"job-b waits for accounts while its job holds <b>orders", "multi-lock")
 	p.press("#deadlocks a")
 	p.press("#semaphores .details a")
 	p.shows("#records", "job-a", "job-b", "still held", "still waiting")

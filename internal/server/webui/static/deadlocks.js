@@ -76,6 +76,7 @@ function drawOutdated(state) {
 /** @param {Deadlock} deadlock */
 function createDeadlock({ since, waiters }) {
   const lines = waiters.map(({ owner, holds, waitingFor }) =>
-    element('p', '', owner ? isolated(owner) : 'An unnamed owner', ' holds ', ...commas(holds.map(lockLink)), ' and waits for ', lockLink(waitingFor)));
+    element('p', '', owner ? isolated(owner) : 'An unnamed owner', ' waits for ', lockLink(waitingFor),
+      holds.length > 0 ? ' while its job holds ' : '', ...commas(holds.map(lockLink))));
   return element('li', '', ...lines, element('small', '', `Reported at ${timestamp(since)}`));
 }

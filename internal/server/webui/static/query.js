@@ -109,6 +109,7 @@ const gapReasons = new Map([
   ['disabled', 'history was off'],
   ['crash', 'the node crashed'],
   ['restore', 'the cluster was restored from a backup'],
+  ['summarized', 'locks were summarized together with names that you may not read'],
 ]);
 
 /** @param {Gap} gap */
