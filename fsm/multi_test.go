@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -284,9 +285,25 @@ func TestReadsShowReservations(t *testing.T) {
 			t.Errorf("%s: got %+v, waiting for %q", what, got, got.WaitingFor())
 		}
 	}
-	waiter := sema.Ticket{Position: 1, Owner: "M", Since: since, Terms: sema.Terms{AtMost: time.Hour}, Names: 2}
+	waiter := sema.Ticket{Position: 1, Owner: "M", Since: since, Terms: sema.Terms{AtMost: time.Hour}, Names: 2,
+		Also: sema.NewParts(sema.Part{Name: "a", Permits: 4, Weight: 2})}
 	if got := c.state["b"].Line[0]; got != waiter {
 		t.Errorf("the waiter is %+v, want %+v", got, waiter)
+	}
+}
+
+func TestQueueNamesItsFirstMultiLocks(t *testing.T) {
+	const named = 25 // see [sema.Ticket]
+	c := newChecker(t, fsm.MaxEffects)
+	c.acquire("holder", "a")
+	c.acquire("plain", "a")
+	for i := range named + 1 {
+		c.acquire(fmt.Sprint("multi", i), "a b")
+	}
+	_, queue, _ := c.m.Show("a", sema.MaxPageSize)
+	want := slices.Concat([]sema.Parts{{}}, slices.Repeat([]sema.Parts{sema.NewParts(sema.Part{Name: "b"})}, named), []sema.Parts{{}})
+	if !slices.EqualFunc(queue, want, func(got sema.Ticket, also sema.Parts) bool { return got.Also == also }) {
+		t.Errorf("got the queue %+v, want other names for the first %d multi-locks", queue, named)
 	}
 }
 

@@ -63,6 +63,10 @@ func longestQueue(n int) (line []sema.Ticket) {
 	for i := range n {
 		line = append(line, sema.Ticket{Position: i + 1, Owner: longestOwner, Since: latestTime, Terms: longestTerms})
 	}
+	part := sema.Part{Name: strings.Repeat("n", sema.MaxPartsBytes/(sema.MaxParts-1)), Permits: sema.MaxPermits, Weight: sema.MaxPermits}
+	for i := range min(n, 25) { // see [sema.Ticket]
+		line[i].Also = sema.NewParts(slices.Repeat([]sema.Part{part}, sema.MaxParts-1)...)
+	}
 	return line
 }
 

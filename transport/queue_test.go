@@ -26,6 +26,7 @@ var tickets = rapid.Custom(func(t *rapid.T) (line []sema.Ticket) {
 			Owner:    rapid.String().Draw(t, "owner"),
 			Since:    time.Unix(0, rapid.Int64Range(0, math.MaxInt64).Draw(t, "since")).UTC(),
 			Terms:    rapid.SampledFrom([]sema.Terms{{}, {Permits: 8, Weight: 3}, {Shared: true, AtLeast: time.Second}}).Draw(t, "terms"),
+			Also:     rapid.SampledFrom([]sema.Parts{{}, sema.NewParts(sema.Part{Name: "b", Shared: true})}).Draw(t, "also"),
 		})
 	}
 	return line

@@ -169,7 +169,7 @@ func lineToWire(line []sema.Ticket) []*semav1.Ticket {
 	out := make([]*semav1.Ticket, len(line))
 	for i, t := range line {
 		out[i] = &semav1.Ticket{Position: uint32(t.Position), Owner: t.Owner, Since: timeToWire(t.Since),
-			Terms: termsMessage(t.Terms.Pointer(), 0), Names: uint32(t.Names)}
+			Terms: termsMessage(t.Terms.Pointer(), 0), Names: uint32(t.Names), Also: partsToWire(t.Also)}
 	}
 	return out
 }
@@ -179,7 +179,8 @@ func LineFromWire(ms []*semav1.Ticket) []sema.Ticket {
 	var out []sema.Ticket
 	for _, m := range ms {
 		out = append(out, sema.Ticket{Position: int(m.GetPosition()), Owner: m.GetOwner(),
-			Since: timeFromWire(m.GetSince()), Terms: termsFromWire(m.GetTerms()), Names: countFromWire(m.GetNames())})
+			Since: timeFromWire(m.GetSince()), Terms: termsFromWire(m.GetTerms()), Names: countFromWire(m.GetNames()),
+			Also: partsFromWire(m.GetAlso())})
 	}
 	return out
 }

@@ -107,6 +107,7 @@ func TestMentionsOtherNames(t *testing.T) {
 	for what, c := range map[string]sema.Change{
 		"holder":      {Semaphores: []sema.Semaphore{{Holders: []sema.Info{limited, multi}}}},
 		"reservation": {Semaphores: []sema.Semaphore{{Reservations: []sema.Reservation{{WaitingFor: "b"}}}}},
+		"waiter":      {Semaphores: []sema.Semaphore{{Line: []sema.Ticket{{}, {Also: also("b")}}}}},
 		"ended lock":  {Ended: []sema.EndedHold{{Info: multi}}},
 	} {
 		if !MentionsOtherNames(AppendChange(AppendChange(nil, plain), c)) {

@@ -14,7 +14,7 @@ import (
 // responses that can exceed it. They work on protobuf messages, which gives exact sizes.
 //
 // Every page makes progress. An Info takes at most about 55 kB, most of it for 10,000 slots,
-// MaxPageSize tickets take about 300 kB, 100 reservations about 80 kB, and deadlocks at most 256 kB. A semaphore's
+// MaxPageSize tickets take about 360 kB, 100 reservations about 80 kB, and deadlocks at most 256 kB. A semaphore's
 // Info, queue, reservations, deadlocks and first holder therefore always fit.
 
 // pageBytes is the space for the items of a page. The rest of the message holds the page token and

@@ -103,6 +103,7 @@ func (c *Caller) Get(ctx context.Context, req sema.GetRequest) (sema.GetResult, 
 	got, err := serve(ctx, c, cmdGet, target{name: req.Name, immediate: req.Stale}, routed(req, node.Get))
 	c.hideNames(&got.Info)
 	c.hideAllNames(got.Holders, got.Reservations)
+	c.hideWaiterNames(got.Line)
 	got.Deadlocks = c.redactDeadlocks(got.Deadlocks)
 	return got, err
 }
@@ -121,6 +122,9 @@ func (c *Caller) List(ctx context.Context, req sema.ListRequest) (sema.ListResul
 		}
 		for _, reservations := range page.Reservations {
 			c.hideAllNames(nil, reservations)
+		}
+		for _, queue := range page.Lines {
+			c.hideWaiterNames(queue)
 		}
 		return page, err
 	})

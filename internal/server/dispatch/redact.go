@@ -79,19 +79,31 @@ func (c *Caller) hideNames(info *sema.Info) {
 		info.SetWaitingFor(sema.HiddenName)
 	}
 	s := info.Sharing()
-	parts := slices.Collect(s.Also.All())
-	hidden := false
-	for i := range parts {
-		if !c.mayRead(parts[i].Name) {
-			parts[i] = sema.Part{Name: sema.HiddenName}
-			hidden = true
-		}
-	}
-	if hidden {
-		s.Also = sema.NewParts(parts...)
+	if readable := c.readableParts(s.Also); readable != s.Also {
+		s.Also = readable
 		s.AlsoSlots = ""
 		s.AlsoFences = ""
 		info.SetSharing(s)
+	}
+}
+
+// readableParts returns the parts with [sema.HiddenName] in place of each one that the caller may not read.
+func (c *Caller) readableParts(all sema.Parts) sema.Parts {
+	parts := slices.Collect(all.All())
+	for i := range parts {
+		if !c.mayRead(parts[i].Name) {
+			parts[i] = sema.Part{Name: sema.HiddenName}
+		}
+	}
+	return sema.NewParts(parts...)
+}
+
+// hideWaiterNames is like hideNames for the queue of a readable name.
+func (c *Caller) hideWaiterNames(queue []sema.Ticket) {
+	for i, t := range queue {
+		if t.Also.Len() > 0 {
+			queue[i].Also = c.readableParts(t.Also)
+		}
 	}
 }
 
@@ -116,6 +128,7 @@ func (c *Caller) redactChange(encoded wire.EncodedChange) wire.EncodedChange {
 	change := wire.ChangeFromWire(wire.DecodeChange(encoded))
 	for _, s := range change.Semaphores {
 		c.hideAllNames(s.Holders, s.Reservations)
+		c.hideWaiterNames(s.Line)
 	}
 	for i := range change.Ended {
 		c.hideNames(&change.Ended[i].Info)

@@ -79,6 +79,7 @@ func (r *request) finish(call *wire.Call, result error, deadline time.Time) {
 		r.caller.redact(&call.Info)
 	} else if call.Method == wire.MethodGet {
 		r.caller.hideNames(&call.Info)
+		r.caller.hideWaiterNames(call.Tickets)
 	} else if call.Swapped != nil {
 		r.caller.redactKeys(call.SwapRequest().Steps, call.Swapped.Keys)
 	}

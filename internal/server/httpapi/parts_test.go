@@ -76,8 +76,9 @@ func TestReservationsAreReported(t *testing.T) {
 		const reserved = `{"name":"a","holders":[],"holding":0,"waiting":0,"reservations":[` +
 			`{"owner":"me","since":"2000-01-01T00:00:00Z","waitingFor":"b","permits":3,"weight":2}],"reserved":1`
 		h.contains(h.want(200, "GET", "/v1/get?name=a", ""), reserved+`,"free":false}`)
-		h.contains(h.want(200, "GET", "/v1/list?line=1", ""), reserved, `"names":2`)
-		h.contains(h.firstEvents(), reserved, `"names":2`)
+		const queued = `"names":2,"also":[{"name":"a","permits":3,"weight":2}]`
+		h.contains(h.want(200, "GET", "/v1/list?line=1", ""), reserved, queued)
+		h.contains(h.firstEvents(), reserved, queued)
 		h.contains(h.want(409, "POST", "/v1/acquire", `{"name": "a"}`), `"holder":"me"`, `"waitingFor":"b"`)
 
 		time.Sleep(time.Minute) // long enough for the node to renew the grant

@@ -67,6 +67,17 @@ type ticketJSON struct {
 	Permits  int       `json:"permits,omitempty"`
 	Weight   int       `json:"weight,omitempty"`
 	Shared   bool      `json:"shared,omitempty"`
+
+	Also []partJSON `json:"also,omitempty"` // see [sema.Ticket]
+}
+
+func ticketToJSON(t sema.Ticket) ticketJSON {
+	out := ticketJSON{Position: t.Position, Owner: t.Owner, Since: t.Since.UTC(), Names: t.Names,
+		Permits: t.Terms.Permits, Weight: t.Terms.Weight, Shared: t.Terms.Shared}
+	for p := range t.Also.All() {
+		out.Also = append(out.Also, partJSON{Name: p.Name, Permits: p.Permits, Weight: p.Weight, Shared: p.Shared})
+	}
+	return out
 }
 
 // reservationJSON describes a [sema.Reservation].
@@ -100,8 +111,7 @@ func semaphoreToJSON(s sema.Semaphore) semaphoreJSON {
 		out.Holders = append(out.Holders, holderToJSON(h))
 	}
 	for _, t := range s.Line {
-		out.Line = append(out.Line, ticketJSON{Position: t.Position, Owner: t.Owner, Since: t.Since.UTC(), Names: t.Names,
-			Permits: t.Terms.Permits, Weight: t.Terms.Weight, Shared: t.Terms.Shared})
+		out.Line = append(out.Line, ticketToJSON(t))
 	}
 	for _, r := range s.Reservations {
 		out.Reservations = append(out.Reservations, reservationToJSON(r))

@@ -1050,7 +1050,10 @@ type Ticket struct {
 	// Absent if the waiter requested an exclusive lock.
 	Terms *Terms `protobuf:"bytes,4,opt,name=terms,proto3" json:"terms,omitempty"`
 	// The number of names in the request if it is a multi-lock. terms applies to this name only.
-	Names         uint32 `protobuf:"varint,5,opt,name=names,proto3" json:"names,omitempty"`
+	Names uint32 `protobuf:"varint,5,opt,name=names,proto3" json:"names,omitempty"`
+	// The other names of a multi-lock, for the first 25 multi-locks of a queue. They are not in terms, because an older
+	// node that forwards the request would return those without hiding the names that the caller may not read.
+	Also          []*Part `protobuf:"bytes,6,rep,name=also,proto3" json:"also,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1118,6 +1121,13 @@ func (x *Ticket) GetNames() uint32 {
 		return x.Names
 	}
 	return 0
+}
+
+func (x *Ticket) GetAlso() []*Part {
+	if x != nil {
+		return x.Also
+	}
+	return nil
 }
 
 // Attempt is the idempotency key of an acquire. It is the same for all retries.
@@ -5032,13 +5042,14 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\n" +
 	"also_slots\x18\b \x01(\tR\talsoSlots\x12\x1f\n" +
 	"\valso_fences\x18\t \x01(\tR\n" +
-	"alsoFences\"\xa8\x01\n" +
+	"alsoFences\"\xcb\x01\n" +
 	"\x06Ticket\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x120\n" +
 	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12$\n" +
 	"\x05terms\x18\x04 \x01(\v2\x0e.sema.v1.TermsR\x05terms\x12\x14\n" +
-	"\x05names\x18\x05 \x01(\rR\x05names\"j\n" +
+	"\x05names\x18\x05 \x01(\rR\x05names\x12!\n" +
+	"\x04also\x18\x06 \x03(\v2\r.sema.v1.PartR\x04also\"j\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\fR\x06client\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x1f\n" +
@@ -5475,114 +5486,115 @@ var file_sema_v1_sema_proto_depIdxs = []int32{
 	7,   // 20: sema.v1.Sharing.terms:type_name -> sema.v1.Terms
 	67,  // 21: sema.v1.Ticket.since:type_name -> google.protobuf.Timestamp
 	7,   // 22: sema.v1.Ticket.terms:type_name -> sema.v1.Terms
-	66,  // 23: sema.v1.AcquireRequest.timeout:type_name -> google.protobuf.Duration
-	13,  // 24: sema.v1.AcquireRequest.attempt:type_name -> sema.v1.Attempt
-	7,   // 25: sema.v1.AcquireRequest.terms:type_name -> sema.v1.Terms
-	4,   // 26: sema.v1.AcquireResponse.info:type_name -> sema.v1.Info
-	66,  // 27: sema.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
-	13,  // 28: sema.v1.WaitRequest.attempt:type_name -> sema.v1.Attempt
-	7,   // 29: sema.v1.WaitRequest.terms:type_name -> sema.v1.Terms
-	17,  // 30: sema.v1.WaitRequest.under:type_name -> sema.v1.EnclosingLock
-	4,   // 31: sema.v1.WaitResponse.info:type_name -> sema.v1.Info
-	4,   // 32: sema.v1.WaitResponse.holder:type_name -> sema.v1.Info
-	19,  // 33: sema.v1.WaitResponse.deadlock:type_name -> sema.v1.Deadlock
-	67,  // 34: sema.v1.Deadlock.since:type_name -> google.protobuf.Timestamp
-	20,  // 35: sema.v1.Deadlock.waiters:type_name -> sema.v1.DeadlockWaiter
-	13,  // 36: sema.v1.TouchRequest.attempt:type_name -> sema.v1.Attempt
-	4,   // 37: sema.v1.TouchResponse.info:type_name -> sema.v1.Info
-	24,  // 38: sema.v1.TouchAllRequest.holds:type_name -> sema.v1.Hold
-	13,  // 39: sema.v1.TouchAllRequest.attempt:type_name -> sema.v1.Attempt
-	26,  // 40: sema.v1.TouchAllResponse.outcomes:type_name -> sema.v1.TouchOutcome
-	3,   // 41: sema.v1.TouchOutcome.error:type_name -> sema.v1.ErrorCode
-	67,  // 42: sema.v1.TouchOutcome.expires_at:type_name -> google.protobuf.Timestamp
-	1,   // 43: sema.v1.TouchOutcome.cutoff:type_name -> sema.v1.CutoffReason
-	67,  // 44: sema.v1.TouchOutcome.created_at:type_name -> google.protobuf.Timestamp
-	13,  // 45: sema.v1.ReleaseRequest.attempt:type_name -> sema.v1.Attempt
-	4,   // 46: sema.v1.ForceReleaseResponse.info:type_name -> sema.v1.Info
-	32,  // 47: sema.v1.SwapRequest.steps:type_name -> sema.v1.SwapStep
-	13,  // 48: sema.v1.SwapRequest.attempt:type_name -> sema.v1.Attempt
-	2,   // 49: sema.v1.SwapStep.action:type_name -> sema.v1.SwapAction
-	34,  // 50: sema.v1.SwapResponse.keys:type_name -> sema.v1.KeyState
-	4,   // 51: sema.v1.GetResponse.info:type_name -> sema.v1.Info
-	12,  // 52: sema.v1.GetResponse.line:type_name -> sema.v1.Ticket
-	4,   // 53: sema.v1.GetResponse.holders:type_name -> sema.v1.Info
-	66,  // 54: sema.v1.GetResponse.expires_in:type_name -> google.protobuf.Duration
-	10,  // 55: sema.v1.GetResponse.reservations:type_name -> sema.v1.Reservation
-	19,  // 56: sema.v1.GetResponse.deadlocks:type_name -> sema.v1.Deadlock
-	4,   // 57: sema.v1.ListResponse.infos:type_name -> sema.v1.Info
-	41,  // 58: sema.v1.ListResponse.lines:type_name -> sema.v1.Line
-	40,  // 59: sema.v1.ListResponse.holders:type_name -> sema.v1.Holders
-	39,  // 60: sema.v1.ListResponse.reservations:type_name -> sema.v1.Reservations
-	10,  // 61: sema.v1.Reservations.reservations:type_name -> sema.v1.Reservation
-	4,   // 62: sema.v1.Holders.infos:type_name -> sema.v1.Info
-	12,  // 63: sema.v1.Line.tickets:type_name -> sema.v1.Ticket
-	44,  // 64: sema.v1.StatusResponse.nodes:type_name -> sema.v1.Node
-	65,  // 65: sema.v1.StatusResponse.access:type_name -> sema.v1.StatusResponse.AccessEntry
-	45,  // 66: sema.v1.Node.room:type_name -> sema.v1.Room
-	55,  // 67: sema.v1.ExchangeRequest.calls:type_name -> sema.v1.Call
-	14,  // 68: sema.v1.Call.acquire:type_name -> sema.v1.AcquireRequest
-	16,  // 69: sema.v1.Call.wait:type_name -> sema.v1.WaitRequest
-	21,  // 70: sema.v1.Call.touch:type_name -> sema.v1.TouchRequest
-	27,  // 71: sema.v1.Call.release:type_name -> sema.v1.ReleaseRequest
-	35,  // 72: sema.v1.Call.get:type_name -> sema.v1.GetRequest
-	56,  // 73: sema.v1.Call.cancel:type_name -> sema.v1.Cancel
-	57,  // 74: sema.v1.Call.charged:type_name -> sema.v1.ChargedCall
-	31,  // 75: sema.v1.Call.swap:type_name -> sema.v1.SwapRequest
-	14,  // 76: sema.v1.ChargedCall.acquire:type_name -> sema.v1.AcquireRequest
-	16,  // 77: sema.v1.ChargedCall.wait:type_name -> sema.v1.WaitRequest
-	21,  // 78: sema.v1.ChargedCall.touch:type_name -> sema.v1.TouchRequest
-	27,  // 79: sema.v1.ChargedCall.release:type_name -> sema.v1.ReleaseRequest
-	35,  // 80: sema.v1.ChargedCall.get:type_name -> sema.v1.GetRequest
-	31,  // 81: sema.v1.ChargedCall.swap:type_name -> sema.v1.SwapRequest
-	59,  // 82: sema.v1.ExchangeResponse.answers:type_name -> sema.v1.Answer
-	15,  // 83: sema.v1.Answer.acquire:type_name -> sema.v1.AcquireResponse
-	18,  // 84: sema.v1.Answer.wait:type_name -> sema.v1.WaitResponse
-	22,  // 85: sema.v1.Answer.touch:type_name -> sema.v1.TouchResponse
-	28,  // 86: sema.v1.Answer.release:type_name -> sema.v1.ReleaseResponse
-	36,  // 87: sema.v1.Answer.get:type_name -> sema.v1.GetResponse
-	33,  // 88: sema.v1.Answer.swap:type_name -> sema.v1.SwapResponse
-	3,   // 89: sema.v1.ErrorDetail.code:type_name -> sema.v1.ErrorCode
-	64,  // 90: sema.v1.ErrorDetail.violations:type_name -> sema.v1.FieldViolation
-	60,  // 91: sema.v1.ErrorDetail.leader:type_name -> sema.v1.Leader
-	63,  // 92: sema.v1.ErrorDetail.limit:type_name -> sema.v1.Limit
-	62,  // 93: sema.v1.ErrorDetail.full:type_name -> sema.v1.Full
-	1,   // 94: sema.v1.ErrorDetail.cutoff:type_name -> sema.v1.CutoffReason
-	66,  // 95: sema.v1.Limit.retry_after:type_name -> google.protobuf.Duration
-	14,  // 96: sema.v1.Sema.Acquire:input_type -> sema.v1.AcquireRequest
-	16,  // 97: sema.v1.Sema.Wait:input_type -> sema.v1.WaitRequest
-	21,  // 98: sema.v1.Sema.Touch:input_type -> sema.v1.TouchRequest
-	23,  // 99: sema.v1.Sema.TouchAll:input_type -> sema.v1.TouchAllRequest
-	27,  // 100: sema.v1.Sema.Release:input_type -> sema.v1.ReleaseRequest
-	29,  // 101: sema.v1.Sema.ForceRelease:input_type -> sema.v1.ForceReleaseRequest
-	35,  // 102: sema.v1.Sema.Get:input_type -> sema.v1.GetRequest
-	37,  // 103: sema.v1.Sema.List:input_type -> sema.v1.ListRequest
-	46,  // 104: sema.v1.Sema.Join:input_type -> sema.v1.JoinRequest
-	48,  // 105: sema.v1.Sema.FindMember:input_type -> sema.v1.FindMemberRequest
-	50,  // 106: sema.v1.Sema.Remove:input_type -> sema.v1.RemoveRequest
-	52,  // 107: sema.v1.Sema.TransferLeadership:input_type -> sema.v1.TransferLeadershipRequest
-	42,  // 108: sema.v1.Sema.Status:input_type -> sema.v1.StatusRequest
-	54,  // 109: sema.v1.Sema.Exchange:input_type -> sema.v1.ExchangeRequest
-	31,  // 110: sema.v1.Swapper.Swap:input_type -> sema.v1.SwapRequest
-	15,  // 111: sema.v1.Sema.Acquire:output_type -> sema.v1.AcquireResponse
-	18,  // 112: sema.v1.Sema.Wait:output_type -> sema.v1.WaitResponse
-	22,  // 113: sema.v1.Sema.Touch:output_type -> sema.v1.TouchResponse
-	25,  // 114: sema.v1.Sema.TouchAll:output_type -> sema.v1.TouchAllResponse
-	28,  // 115: sema.v1.Sema.Release:output_type -> sema.v1.ReleaseResponse
-	30,  // 116: sema.v1.Sema.ForceRelease:output_type -> sema.v1.ForceReleaseResponse
-	36,  // 117: sema.v1.Sema.Get:output_type -> sema.v1.GetResponse
-	38,  // 118: sema.v1.Sema.List:output_type -> sema.v1.ListResponse
-	47,  // 119: sema.v1.Sema.Join:output_type -> sema.v1.JoinResponse
-	49,  // 120: sema.v1.Sema.FindMember:output_type -> sema.v1.FindMemberResponse
-	51,  // 121: sema.v1.Sema.Remove:output_type -> sema.v1.RemoveResponse
-	53,  // 122: sema.v1.Sema.TransferLeadership:output_type -> sema.v1.TransferLeadershipResponse
-	43,  // 123: sema.v1.Sema.Status:output_type -> sema.v1.StatusResponse
-	58,  // 124: sema.v1.Sema.Exchange:output_type -> sema.v1.ExchangeResponse
-	33,  // 125: sema.v1.Swapper.Swap:output_type -> sema.v1.SwapResponse
-	111, // [111:126] is the sub-list for method output_type
-	96,  // [96:111] is the sub-list for method input_type
-	96,  // [96:96] is the sub-list for extension type_name
-	96,  // [96:96] is the sub-list for extension extendee
-	0,   // [0:96] is the sub-list for field type_name
+	9,   // 23: sema.v1.Ticket.also:type_name -> sema.v1.Part
+	66,  // 24: sema.v1.AcquireRequest.timeout:type_name -> google.protobuf.Duration
+	13,  // 25: sema.v1.AcquireRequest.attempt:type_name -> sema.v1.Attempt
+	7,   // 26: sema.v1.AcquireRequest.terms:type_name -> sema.v1.Terms
+	4,   // 27: sema.v1.AcquireResponse.info:type_name -> sema.v1.Info
+	66,  // 28: sema.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	13,  // 29: sema.v1.WaitRequest.attempt:type_name -> sema.v1.Attempt
+	7,   // 30: sema.v1.WaitRequest.terms:type_name -> sema.v1.Terms
+	17,  // 31: sema.v1.WaitRequest.under:type_name -> sema.v1.EnclosingLock
+	4,   // 32: sema.v1.WaitResponse.info:type_name -> sema.v1.Info
+	4,   // 33: sema.v1.WaitResponse.holder:type_name -> sema.v1.Info
+	19,  // 34: sema.v1.WaitResponse.deadlock:type_name -> sema.v1.Deadlock
+	67,  // 35: sema.v1.Deadlock.since:type_name -> google.protobuf.Timestamp
+	20,  // 36: sema.v1.Deadlock.waiters:type_name -> sema.v1.DeadlockWaiter
+	13,  // 37: sema.v1.TouchRequest.attempt:type_name -> sema.v1.Attempt
+	4,   // 38: sema.v1.TouchResponse.info:type_name -> sema.v1.Info
+	24,  // 39: sema.v1.TouchAllRequest.holds:type_name -> sema.v1.Hold
+	13,  // 40: sema.v1.TouchAllRequest.attempt:type_name -> sema.v1.Attempt
+	26,  // 41: sema.v1.TouchAllResponse.outcomes:type_name -> sema.v1.TouchOutcome
+	3,   // 42: sema.v1.TouchOutcome.error:type_name -> sema.v1.ErrorCode
+	67,  // 43: sema.v1.TouchOutcome.expires_at:type_name -> google.protobuf.Timestamp
+	1,   // 44: sema.v1.TouchOutcome.cutoff:type_name -> sema.v1.CutoffReason
+	67,  // 45: sema.v1.TouchOutcome.created_at:type_name -> google.protobuf.Timestamp
+	13,  // 46: sema.v1.ReleaseRequest.attempt:type_name -> sema.v1.Attempt
+	4,   // 47: sema.v1.ForceReleaseResponse.info:type_name -> sema.v1.Info
+	32,  // 48: sema.v1.SwapRequest.steps:type_name -> sema.v1.SwapStep
+	13,  // 49: sema.v1.SwapRequest.attempt:type_name -> sema.v1.Attempt
+	2,   // 50: sema.v1.SwapStep.action:type_name -> sema.v1.SwapAction
+	34,  // 51: sema.v1.SwapResponse.keys:type_name -> sema.v1.KeyState
+	4,   // 52: sema.v1.GetResponse.info:type_name -> sema.v1.Info
+	12,  // 53: sema.v1.GetResponse.line:type_name -> sema.v1.Ticket
+	4,   // 54: sema.v1.GetResponse.holders:type_name -> sema.v1.Info
+	66,  // 55: sema.v1.GetResponse.expires_in:type_name -> google.protobuf.Duration
+	10,  // 56: sema.v1.GetResponse.reservations:type_name -> sema.v1.Reservation
+	19,  // 57: sema.v1.GetResponse.deadlocks:type_name -> sema.v1.Deadlock
+	4,   // 58: sema.v1.ListResponse.infos:type_name -> sema.v1.Info
+	41,  // 59: sema.v1.ListResponse.lines:type_name -> sema.v1.Line
+	40,  // 60: sema.v1.ListResponse.holders:type_name -> sema.v1.Holders
+	39,  // 61: sema.v1.ListResponse.reservations:type_name -> sema.v1.Reservations
+	10,  // 62: sema.v1.Reservations.reservations:type_name -> sema.v1.Reservation
+	4,   // 63: sema.v1.Holders.infos:type_name -> sema.v1.Info
+	12,  // 64: sema.v1.Line.tickets:type_name -> sema.v1.Ticket
+	44,  // 65: sema.v1.StatusResponse.nodes:type_name -> sema.v1.Node
+	65,  // 66: sema.v1.StatusResponse.access:type_name -> sema.v1.StatusResponse.AccessEntry
+	45,  // 67: sema.v1.Node.room:type_name -> sema.v1.Room
+	55,  // 68: sema.v1.ExchangeRequest.calls:type_name -> sema.v1.Call
+	14,  // 69: sema.v1.Call.acquire:type_name -> sema.v1.AcquireRequest
+	16,  // 70: sema.v1.Call.wait:type_name -> sema.v1.WaitRequest
+	21,  // 71: sema.v1.Call.touch:type_name -> sema.v1.TouchRequest
+	27,  // 72: sema.v1.Call.release:type_name -> sema.v1.ReleaseRequest
+	35,  // 73: sema.v1.Call.get:type_name -> sema.v1.GetRequest
+	56,  // 74: sema.v1.Call.cancel:type_name -> sema.v1.Cancel
+	57,  // 75: sema.v1.Call.charged:type_name -> sema.v1.ChargedCall
+	31,  // 76: sema.v1.Call.swap:type_name -> sema.v1.SwapRequest
+	14,  // 77: sema.v1.ChargedCall.acquire:type_name -> sema.v1.AcquireRequest
+	16,  // 78: sema.v1.ChargedCall.wait:type_name -> sema.v1.WaitRequest
+	21,  // 79: sema.v1.ChargedCall.touch:type_name -> sema.v1.TouchRequest
+	27,  // 80: sema.v1.ChargedCall.release:type_name -> sema.v1.ReleaseRequest
+	35,  // 81: sema.v1.ChargedCall.get:type_name -> sema.v1.GetRequest
+	31,  // 82: sema.v1.ChargedCall.swap:type_name -> sema.v1.SwapRequest
+	59,  // 83: sema.v1.ExchangeResponse.answers:type_name -> sema.v1.Answer
+	15,  // 84: sema.v1.Answer.acquire:type_name -> sema.v1.AcquireResponse
+	18,  // 85: sema.v1.Answer.wait:type_name -> sema.v1.WaitResponse
+	22,  // 86: sema.v1.Answer.touch:type_name -> sema.v1.TouchResponse
+	28,  // 87: sema.v1.Answer.release:type_name -> sema.v1.ReleaseResponse
+	36,  // 88: sema.v1.Answer.get:type_name -> sema.v1.GetResponse
+	33,  // 89: sema.v1.Answer.swap:type_name -> sema.v1.SwapResponse
+	3,   // 90: sema.v1.ErrorDetail.code:type_name -> sema.v1.ErrorCode
+	64,  // 91: sema.v1.ErrorDetail.violations:type_name -> sema.v1.FieldViolation
+	60,  // 92: sema.v1.ErrorDetail.leader:type_name -> sema.v1.Leader
+	63,  // 93: sema.v1.ErrorDetail.limit:type_name -> sema.v1.Limit
+	62,  // 94: sema.v1.ErrorDetail.full:type_name -> sema.v1.Full
+	1,   // 95: sema.v1.ErrorDetail.cutoff:type_name -> sema.v1.CutoffReason
+	66,  // 96: sema.v1.Limit.retry_after:type_name -> google.protobuf.Duration
+	14,  // 97: sema.v1.Sema.Acquire:input_type -> sema.v1.AcquireRequest
+	16,  // 98: sema.v1.Sema.Wait:input_type -> sema.v1.WaitRequest
+	21,  // 99: sema.v1.Sema.Touch:input_type -> sema.v1.TouchRequest
+	23,  // 100: sema.v1.Sema.TouchAll:input_type -> sema.v1.TouchAllRequest
+	27,  // 101: sema.v1.Sema.Release:input_type -> sema.v1.ReleaseRequest
+	29,  // 102: sema.v1.Sema.ForceRelease:input_type -> sema.v1.ForceReleaseRequest
+	35,  // 103: sema.v1.Sema.Get:input_type -> sema.v1.GetRequest
+	37,  // 104: sema.v1.Sema.List:input_type -> sema.v1.ListRequest
+	46,  // 105: sema.v1.Sema.Join:input_type -> sema.v1.JoinRequest
+	48,  // 106: sema.v1.Sema.FindMember:input_type -> sema.v1.FindMemberRequest
+	50,  // 107: sema.v1.Sema.Remove:input_type -> sema.v1.RemoveRequest
+	52,  // 108: sema.v1.Sema.TransferLeadership:input_type -> sema.v1.TransferLeadershipRequest
+	42,  // 109: sema.v1.Sema.Status:input_type -> sema.v1.StatusRequest
+	54,  // 110: sema.v1.Sema.Exchange:input_type -> sema.v1.ExchangeRequest
+	31,  // 111: sema.v1.Swapper.Swap:input_type -> sema.v1.SwapRequest
+	15,  // 112: sema.v1.Sema.Acquire:output_type -> sema.v1.AcquireResponse
+	18,  // 113: sema.v1.Sema.Wait:output_type -> sema.v1.WaitResponse
+	22,  // 114: sema.v1.Sema.Touch:output_type -> sema.v1.TouchResponse
+	25,  // 115: sema.v1.Sema.TouchAll:output_type -> sema.v1.TouchAllResponse
+	28,  // 116: sema.v1.Sema.Release:output_type -> sema.v1.ReleaseResponse
+	30,  // 117: sema.v1.Sema.ForceRelease:output_type -> sema.v1.ForceReleaseResponse
+	36,  // 118: sema.v1.Sema.Get:output_type -> sema.v1.GetResponse
+	38,  // 119: sema.v1.Sema.List:output_type -> sema.v1.ListResponse
+	47,  // 120: sema.v1.Sema.Join:output_type -> sema.v1.JoinResponse
+	49,  // 121: sema.v1.Sema.FindMember:output_type -> sema.v1.FindMemberResponse
+	51,  // 122: sema.v1.Sema.Remove:output_type -> sema.v1.RemoveResponse
+	53,  // 123: sema.v1.Sema.TransferLeadership:output_type -> sema.v1.TransferLeadershipResponse
+	43,  // 124: sema.v1.Sema.Status:output_type -> sema.v1.StatusResponse
+	58,  // 125: sema.v1.Sema.Exchange:output_type -> sema.v1.ExchangeResponse
+	33,  // 126: sema.v1.Swapper.Swap:output_type -> sema.v1.SwapResponse
+	112, // [112:127] is the sub-list for method output_type
+	97,  // [97:112] is the sub-list for method input_type
+	97,  // [97:97] is the sub-list for extension type_name
+	97,  // [97:97] is the sub-list for extension extendee
+	0,   // [0:97] is the sub-list for field type_name
 }
 
 func init() { file_sema_v1_sema_proto_init() }
