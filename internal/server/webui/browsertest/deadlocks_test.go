@@ -37,6 +37,19 @@ func TestDeadlockReportOutlastsLeaderChange(t *testing.T) {
 	p.hides("#deadlocks")
 }
 
+func TestTotalOfDeadlocksFollowsFilters(t *testing.T) {
+	t.Parallel()
+	address := incident().serve(t)
+	p := open(t, address)
+	for query, want := range map[string]string{
+		"?prefix=acc": "0 0 0 1", "?search=JOB-B": "0 0 0 1", "?prefix=billing/": "1 1 0 0", "?prefix=acc&search=other": "0 0 0 0",
+	} {
+		p.navigate(address + query)
+		p.shows("#deadlocks", "1 suspected deadlock")
+		p.hasTotals(want)
+	}
+}
+
 func TestDeadlockNamesLeadToRevocation(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1, "")

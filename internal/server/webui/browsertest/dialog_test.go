@@ -28,6 +28,30 @@ func TestDialogShowsFactsBeforeButtonOnPhone(t *testing.T) {
 		document.getElementById('release-confirm').getBoundingClientRect().top`)
 }
 
+func TestDialogIgnoresSecondTapOfDoubleTap(t *testing.T) {
+	t.Parallel()
+	p := open(t, incident().serve(t)+"?open=billing/leader", phone, useVirtualTime)
+	p.shows(".holders", "billing-1")
+	for _, button := range []string{".danger", ".primary"} { // the second dialog must not inherit the first one's readiness
+		p.until(`(() => {
+			window.afterSecondTap = null;
+			document.querySelector('.details ` + button + `').click();
+			setTimeout(() => {
+				document.getElementById('release-confirm').click();
+				afterSecondTap = document.getElementById('release').innerText;
+			}, 120);
+			return true;
+		})()`)
+		p.until(`afterSecondTap`)
+		if text := p.value(`afterSecondTap`); !strings.Contains(text, "this lock?") {
+			t.Errorf("the second tap has confirmed the dialog:\n%s", text)
+		}
+		p.press("#release-confirm")
+		p.until(`!document.getElementById('release-title').innerText.includes('this lock?')`)
+		p.press("#release-cancel")
+	}
+}
+
 func TestDialogClosesAtBack(t *testing.T) {
 	t.Parallel()
 	p := open(t, incident().serve(t)+"?view=history")

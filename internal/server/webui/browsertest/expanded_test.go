@@ -48,6 +48,66 @@ func TestLinkShowsExpandedLockBeyondFirstRows(t *testing.T) {
 	p.hasExpanded("job140")
 }
 
+func TestExpandedLockStaysUntilItIsCollapsed(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	by := c.client(0)
+	token := c.hold(by, "job", "alice")
+	p := open(t, c.url(0)+"?search=alice")
+	p.shows("#connection", "Live")
+	p.press(row("job") + " button")
+	p.press(details("job") + " .primary")
+	p.press("#release-confirm")
+	p.shows("#release-progress", "Revoked.")
+	p.press("#release-cancel")
+
+	c.release(by, "job", token)
+	p.shows(row("job"), "free")
+	c.hold(by, "job", "bob")
+	p.shows(details("job"), "bob")
+	p.shows("#count", "No locks matching “alice” are held.")
+	p.hasTotals("0 0 0 0")
+	p.press(row("job") + " button")
+	p.hasRows("")
+}
+
+// A poll returns only the matches, so a lock that it omits may have another holder.
+func TestExpandedLockIsNotCalledFreeWithoutWatch(t *testing.T) {
+	t.Parallel()
+	s := pagedServer{locks: cannedLocks(cannedHolder("alice", time.Hour), "job"), noWatch: true}
+	p := open(t, s.serve(t)+"?open=job")
+	p.shows(details("job"), "alice")
+	p.fill("#search", "other")
+	p.shows(row("job"), "not listed")
+}
+
+func TestLinkShowsExpandedLockOfGroup(t *testing.T) {
+	t.Parallel()
+	s := scene{status: incident().status, semaphores: cannedLocks(cannedHolder("alice", time.Hour), numbered("job/%d", 10)...)}
+	p := open(t, s.serve(t)+"?open=job/3&open=job/")
+	p.hasExpanded("job/ job/3")
+	p.shows(group("job/"), "10 locks")
+	p.hasTotals("10 0 0 0")
+	p.fill("#search", "3") // dissolves the group, whose prefix is no lock
+	p.hasRows("job/3")
+}
+
+func TestTabsKeepOrderAndExpandedRows(t *testing.T) {
+	t.Parallel()
+	s := incident()
+	s.semaphores = cannedLocks(cannedHolder("alice", time.Hour), "a", "b", "c")
+	p := open(t, s.serve(t)+"?sort=owner&order=desc&open=a")
+	p.hasExpanded("a")
+	p.press(row("c") + " button")
+	for _, view := range []string{"locks", "limits", "history", "contention"} {
+		p.press("#to-" + view)
+		p.press("#to-locks")
+		p.until(`location.search === '?sort=owner&order=desc&open=a&open=c'`)
+	}
+	p.hasExpanded("a c")
+	p.shows(`#locks-table [aria-sort="descending"]`, "Held by")
+}
+
 func TestURLOfManyExpandedRowsStaysLoadable(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1, "")

@@ -155,7 +155,7 @@ func TestGapsAndSummaries(t *testing.T) {
 		p.until(`document.documentElement.scrollWidth <= 360`)
 	}
 	p.press("#to-contention")
-	p.shows("#query-status", "lower bounds")
+	p.shows("#query-status", "Not every lock could be counted", "lower bounds")
 }
 
 // "Held at" searches a whole minute, and the URL keeps its meaning in another zone.

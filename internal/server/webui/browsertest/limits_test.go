@@ -91,9 +91,13 @@ func cannedLimit(name, owner string, permits int) object {
 }
 
 // waitForAll requests a multi-lock, which waits until the test ends.
-func (c nodes) waitForAll(owner, name, other string) {
+func (c nodes) waitForAll(owner, name string, others ...string) {
 	ctx, cancel := context.WithCancel(c.Context())
-	by := c.client(0).WithTerms(sema.Terms{Also: sema.NewParts(sema.Part{Name: other})}).(sema.Waiter)
+	var parts []sema.Part
+	for _, other := range others {
+		parts = append(parts, sema.Part{Name: other})
+	}
+	by := c.client(0).WithTerms(sema.Terms{Also: sema.NewParts(parts...)}).(sema.Waiter)
 	var waiting sync.WaitGroup
 	waiting.Go(func() {
 		_, _ = by.AcquireWait(ctx, name, owner, time.Hour, nil) // fails when it is canceled
@@ -276,6 +280,32 @@ func TestMultiLockNamesThePauseThatItWaitsFor(t *testing.T) {
 	p.shows("#records", "migration", "still waiting", "paused by alice")
 	p.press("#records .limit a")
 	p.hasLimits(1)
+}
+
+// hasQueues waits until the table of limits has exactly these names and numbers of waiters, such as "a:0 b:1".
+func (p tab) hasQueues(want string) {
+	p.Helper()
+	p.until(fmt.Sprintf(`limits.checkVisibility() &&
+		[...limits.rows].map(({cells}) => cells[0].textContent + ':' + cells[2].textContent).join(' ') === %q`, want))
+}
+
+func TestPausesShowTheMultiLockThatTheyHoldUp(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	by := c.client(0)
+	c.limit(by, "b", "alice", 0)
+	c.limit(by, "c", "bob", 0)
+	c.waitForAll("migration", "a", "b", "c")
+	p := open(t, c.url(0)+"?prefix=b&open=b")
+	p.shows(details("b")+" .line", "migration", "waiting for b (paused by alice)", "also needs a, c (paused by bob)")
+
+	p.press("#health-limits a") // drops the prefix
+	p.hasQueues("b:1 c:0")
+	_, err := by.ClearLimit(t.Context(), "b")
+	testutil.Must(t, err)
+	p.hasQueues("c:1")
+	c.all[0].Kill()
+	p.hasQueues("c:?")
 }
 
 // Below feature level 8, such a multi-lock reserves its other names.

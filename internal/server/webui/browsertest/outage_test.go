@@ -16,25 +16,92 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// Either follower may carry the watch of "semanode ui", so the test cuts off one after the other.
-func TestCommandLeavesCutOffFollower(t *testing.T) {
-	t.Parallel()
-	c := configureNodes(t, 3, "")
-	var raftPorts []*proxy.Proxy
-	var endpoints []string
+// stall is the fault of a partition or a frozen process.
+var stall = proxy.Fault{Requests: proxy.Stall, Responses: proxy.Stall}
+
+// startProxy forwards the connections of one address to another.
+func startProxy(t *testing.T, from, to string) *proxy.Proxy {
+	t.Helper()
+	port, err := proxy.Listen(from, func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", to) })
+	testutil.Must(t, err)
+	t.Cleanup(port.Close)
+	return port
+}
+
+// startNodesBehindProxies starts three nodes, and returns the proxies of their Raft ports.
+func startNodesBehindProxies(t *testing.T) (c nodes, raftPorts []*proxy.Proxy) {
+	t.Helper()
+	c = configureNodes(t, 3, "")
 	for i := range c.cfgs {
 		cfg := &c.cfgs[i]
 		cfg.RaftAdvertise = cfg.RaftAddr
 		cfg.RaftAddr = loopback.FreeAddr()
-		port, err := proxy.Listen(cfg.RaftAdvertise, func(ctx context.Context) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", cfg.RaftAddr)
-		})
-		testutil.Must(t, err)
-		t.Cleanup(port.Close)
-		raftPorts = append(raftPorts, port)
-		endpoints = append(endpoints, cfg.GRPCAddr)
+		raftPorts = append(raftPorts, startProxy(t, cfg.RaftAdvertise, cfg.RaftAddr))
 	}
 	c.startAll()
+	return c, raftPorts
+}
+
+func TestPartitionOfServingNodeIsReported(t *testing.T) {
+	t.Parallel()
+	c, raftPorts := startNodesBehindProxies(t)
+	leader := c.leader()
+	follower := (leader + 1) % 3
+	by := c.client(leader)
+	token := c.hold(by, "nightly", "alice")
+	p := open(t, c.url(follower))
+	p.shows("#connection.live", "Live")
+	p.hasTotals("1 0 0 0")
+	p.until(`!new MutationObserver(() => {
+		window.contradicted ||= connection.className === 'lost' && health.textContent === 'Cluster healthy';
+	}).observe(document.body, {childList: true, subtree: true})`)
+
+	cut := raftPorts[follower].Inject(stall)
+	c.release(by, "nightly", token)
+	c.hold(by, "nightly", "bob")
+	p.shows("#connection.lost", "Leader unreachable")
+	p.shows("#notices", "This node cannot reach the leader")
+	p.hasTotals("? ? ? ?")
+
+	cut.Heal()
+	p.shows("#connection.live", "Live")
+	p.shows("#health", "Cluster healthy")
+	p.shows(row("nightly"), "bob")
+	p.hasTotals("1 0 0 0")
+	p.until(`!window.contradicted`)
+}
+
+// Each endpoint is a proxy of the same node, so that they can freeze one after the other.
+func TestCommandExplainsFrozenNodes(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	c.hold(c.client(0), "nightly", "alice")
+	endpoints := []string{loopback.FreeAddr(), loopback.FreeAddr()}
+	first := startProxy(t, endpoints[0], c.all[0].GRPCAddr())
+	second := startProxy(t, endpoints[1], c.all[0].GRPCAddr())
+	p := open(t, startUI(t, executable(t), strings.Join(endpoints, ","), ""))
+	p.press(row("nightly") + " button")
+
+	first.Inject(stall)
+	p.shows("#notices", "“semanode ui” cannot query "+endpoints[0]+". The node does not respond.")
+
+	second.Inject(stall)
+	p.press(details("nightly") + " .danger")
+	p.press("#release-confirm")
+	p.shows("#release", "Try again")
+	for _, raw := range []string{"127.0.0.1", "deadline", "desc ="} {
+		p.lacks(raw)
+	}
+}
+
+// Either follower may carry the watch of "semanode ui", so the test cuts off one after the other.
+func TestCommandLeavesCutOffFollower(t *testing.T) {
+	t.Parallel()
+	c, raftPorts := startNodesBehindProxies(t)
+	var endpoints []string
+	for _, cfg := range c.cfgs {
+		endpoints = append(endpoints, cfg.GRPCAddr)
+	}
 	leader := c.leader()
 	by := c.client(leader)
 	p := open(t, startUI(t, executable(t), strings.Join(endpoints, ","), ""))
@@ -42,7 +109,7 @@ func TestCommandLeavesCutOffFollower(t *testing.T) {
 		token := c.hold(by, "nightly", "alice")
 		p.shows(row("nightly"), "alice")
 		p.shows("#connection.live", "Live")
-		cut := raftPorts[follower].Inject(proxy.Fault{Requests: proxy.Stall, Responses: proxy.Stall})
+		cut := raftPorts[follower].Inject(stall)
 		c.release(by, "nightly", token)
 		p.shows("#count", "No locks are held.")
 		testutil.Until(t, "the cut has stalled a message", func() bool { return cut.Hits() > 0 })

@@ -85,6 +85,7 @@ func TestCountsAreUnknownOnACutOffNode(t *testing.T) {
 	p.hasTotals("? ? ? ?")
 	p.shows("#connection.lost", "Leader unreachable")
 	p.shows("#notices", "cannot reach the leader")
+	p.lacks("Cluster healthy")
 
 	cutOff.Store(false)
 	p.hasTotals("1 0 0 0")

@@ -247,6 +247,7 @@ func TestKeyboard(t *testing.T) {
 	p.types(kb.Enter)
 	p.types(kb.Tab)
 	p.focused("release-confirm")
+	p.until(`!document.activeElement.ariaDisabled`)
 	p.types(kb.Enter)
 	p.shows("#ended", "nightly", "force-released")
 	p.focused("prefix")

@@ -150,10 +150,39 @@ func TestTotalsMarkUncheckedLocks(t *testing.T) {
 	s := pagedServer{locks: manyDueLocks()}
 	for name, query := range rowOrders {
 		t.Run(name, func(t *testing.T) {
-			p := open(t, s.serve(t)+query)
+			p := open(t, s.serve(t)+query, useVirtualTime)
 			p.shows("#connection", "Live")
+			p.until(virtualDate)
+			p.waitVirtualSeconds(30)
 			p.hasTotals("9,000? 0 0+ 0")
 		})
+	}
+}
+
+// slowLists delays each list request by two seconds of [virtualTime]. It draws without waiting for a frame, which
+// would skip much of that time, and records the totals.
+const slowLists = `(() => {
+	const {fetch} = window;
+	const delay = (url) => new Promise((resolve) => setTimeout(resolve, url.startsWith('v1/list') ? 2000 : 0));
+	window.fetch = (url, options) => delay(url).then(() => fetch(url, options));
+	window.seenTotals = new Set();
+	window.requestAnimationFrame = (draw) => {
+		draw();
+		seenTotals.add(` + totals + `);
+	};
+	return true;
+})()`
+
+func TestTotalsStayCertainOnBusyMachine(t *testing.T) {
+	t.Parallel()
+	s := pagedServer{locks: cannedLocks(cannedHolder("alice", 0), numbered("account/%03d", 300)...)}
+	p := open(t, s.serve(t)+"?sort=left", useVirtualTime)
+	p.shows("#connection", "Live")
+	p.hasTotals("300 0 0 0")
+	p.until(virtualDate + " && " + slowLists)
+	p.waitVirtualSeconds(50)
+	if got := p.value(`[...seenTotals].join()`); got != "300 0 0 0" {
+		t.Errorf("got the totals %q, want only certain ones", got)
 	}
 }
 

@@ -221,7 +221,8 @@ func TestScreens(t *testing.T) {
 			"reservations": []object{{"owner": "alice: incident 12", "since": ago(time.Hour), "waitingFor": "(paused)"}}}, 0))
 	withLimit(limited[0], 2)
 	limited[11]["waiting"] = 1
-	limited[11]["line"] = []object{{"position": 1, "owner": "migration", "since": ago(time.Minute), "names": 2}}
+	limited[11]["line"] = []object{{"position": 1, "owner": "migration", "since": ago(time.Minute), "names": 3,
+		"also": []object{{"name": "schema", "shared": true}, {"name": "deploy"}}}}
 	limited = append(limited, withLimit(hold("deploy", "ci-runner-17", time.Minute, time.Minute), 0))
 	limits := func(query, click string) scene {
 		const owner = "alice: incident 12"
@@ -267,7 +268,7 @@ func TestScreens(t *testing.T) {
 		"denied":      {denied: true},
 		"ask":         {status: healthy, semaphores: busy, click: `document.querySelectorAll('.toggle')[1].click(); setTimeout(() => document.querySelector('.details .danger').click(), 300)`},
 		"revoke":      {status: healthy, semaphores: busy, click: `document.querySelectorAll('.toggle')[1].click(); setTimeout(() => document.querySelector('.details .primary').click(), 300)`},
-		"refused":     {status: healthy, semaphores: busy, click: `document.querySelectorAll('.toggle')[1].click(); setTimeout(() => { document.querySelector('.details .danger').click(); document.getElementById('release-confirm').click() }, 300)`},
+		"refused":     {status: healthy, semaphores: busy, click: `document.querySelectorAll('.toggle')[1].click(); setTimeout(() => { document.querySelector('.details .danger').click(); setTimeout(() => document.getElementById('release-confirm').click(), 550) }, 300)`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			url := s.serve(t) + s.query
@@ -275,7 +276,7 @@ func TestScreens(t *testing.T) {
 				for _, scheme := range []string{"light", "dark"} {
 					p := open(t, url, chromedp.EmulateViewport(width, max(844, s.height)), colors(scheme))
 					p.until(`document.getElementById('connection').textContent !== 'Connecting…'`)
-					p.do(chromedp.Evaluate[chromedp.Void](s.click), chromedp.Sleep(700*time.Millisecond))
+					p.do(chromedp.Evaluate[chromedp.Void](s.click), chromedp.Sleep(time.Second))
 					picture, err := chromedp.Run(p.ctx, chromedp.CaptureScreenshot())
 					if err != nil {
 						t.Fatal(err)

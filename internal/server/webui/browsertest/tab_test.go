@@ -136,7 +136,7 @@ func (p tab) lacks(text string) {
 func (p tab) press(selector string) {
 	p.Helper()
 	p.until(fmt.Sprintf(`((target) => {
-		if (!target?.checkVisibility() || target.disabled) return false;
+		if (!target?.checkVisibility() || target.ariaDisabled) return false;
 		target.scrollIntoView({block: 'nearest', inline: 'nearest'});
 		const {x, y, width, height} = target.getClientRects()[0];
 		if (!target.contains(document.elementFromPoint(x + width / 2, y + height / 2))) return false;

@@ -2,10 +2,21 @@ package browsertest_test
 
 import (
 	"fmt"
+	"math"
 	"testing"
 
 	"github.com/chromedp/chromedp"
 )
+
+func TestTokenFieldShowsAllDigits(t *testing.T) {
+	t.Parallel()
+	p := open(t, fmt.Sprint(incident().serve(t), "?view=history&token=", math.MaxInt64))
+	p.shows("#records", "billing/leader")
+	for _, width := range []int64{320, 390, 720, 1366} {
+		p.do(chromedp.EmulateViewport(width, 800))
+		p.until(fmt.Sprintf(`innerWidth === %d && query.token.value && query.token.scrollWidth <= query.token.clientWidth`, width))
+	}
+}
 
 // The UI displays, sends and finds a clock token with all of its digits, and still fits a narrow screen.
 func TestClockTokensKeepAllDigits(t *testing.T) {

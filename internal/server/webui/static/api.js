@@ -10,12 +10,13 @@ import { secretFound } from './secret.js';
  *   permits?: number, weight?: number, shared?: boolean, finished?: boolean, expired?: boolean, also?: Part[],
  *   cutoff?: Cutoff, updatedAt?: string, checkedAt?: number}} Holder checkedAt is when the UI last learned whether it expired
  * @typedef {{position: number, owner: string, since: string, names?: number, permits?: number, weight?: number,
- *   shared?: boolean}} Waiter
+ *   shared?: boolean, also?: Part[]}} Waiter
  * @typedef {{owner: string, since: string, waitingFor: string, weight?: number, shared?: boolean}} Reservation
  * @typedef {{permits: number, owner: string, since: string}} Limit
  * @typedef {Limit & {name: string}} NamedLimit
  * @typedef {{name: string, holders: Holder[], holding: number, line?: Waiter[], waiting: number,
- *   permitsInUse?: number, permitLimit?: number, limit?: Limit, reservations?: Reservation[], reserved?: number}} Semaphore
+ *   permitsInUse?: number, permitLimit?: number, limit?: Limit, reservations?: Reservation[], reserved?: number,
+ *   unknown?: boolean}} Semaphore unknown marks the UI's placeholder for a name that no response describes
  * @typedef {{name: string, owner: string, holderToken: string, forced?: boolean, at: string}} Ended
  * @typedef {{restart?: boolean, semaphores?: Semaphore[], ended?: Ended[], synced?: boolean}} Change
  * @typedef {{semaphores: Semaphore[], next?: string}} Page

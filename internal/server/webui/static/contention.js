@@ -35,10 +35,10 @@ export async function showContention(from, signal) {
     byID('ranking').replaceChildren(...names.map((usage) => createRow(usage, total(usage) / highest || 0, { at, since, until, owner, token })));
     drawCoverage(coverage, Boolean(params.stale));
     isEmpty = names.length === 0;
+    const bounds = approximate ? ' Not every lock could be counted, so the totals are lower bounds and names may be missing.' : '';
     if (isEmpty) {
-      return `No names to rank by ${totals.get(by)}.`;
+      return `No names to rank by ${totals.get(by)}.${bounds}`;
     }
-    const bounds = approximate ? ' There were too many names to count exactly, so the totals are lower bounds.' : '';
     return `The top ${plural(names.length, 'name')} by ${totals.get(by)}, as of ${timestamp(now())}.${bounds}`;
   });
   return isEmpty;

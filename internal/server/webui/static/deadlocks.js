@@ -15,13 +15,20 @@ const confirmations = 4; // polls that must miss a deadlock. A new leader needs 
 const maxShown = 20;
 const maxCompleteLength = 64 << 10; // of a report in JSON. The leader truncates one of 256 KiB without notice.
 
-/** @type {Count | null} */
+/** @type {Count | null} of all suspected deadlocks */
 let count = null;
+/** @type {Deadlock[]} those of the banner */
+let counted = [];
 
-/** Returns the number of suspected deadlocks, or null if it is unknown. */
-export const deadlockCount = () => count;
+/** Returns the number of suspected deadlocks that match the filters, or null if it is unknown. @param {string} prefix @param {string} search */
+export function deadlockCount(prefix, search) {
+  /** @param {string} text */
+  const contains = (text) => text.toLowerCase().includes(search.toLowerCase());
+  /** @param {Deadlock['waiters'][0]} waiter */
+  const matches = ({ owner, holds, waitingFor }) => [...holds, waitingFor].some((name) => name.startsWith(prefix) && (contains(name) || contains(owner)));
+  return count && new Count(counted.filter(({ waiters }) => waiters.some(matches)).length, count.mark);
+}
 
-let reported = 0; // the number of deadlocks in the banner
 let misses = 0; // consecutive polls that found fewer
 
 let cutOff = false;
@@ -41,13 +48,13 @@ export async function followDeadlocks() {
 function draw(deadlocks) {
   const { length } = deadlocks;
   cutOff = false;
-  misses = length < reported ? misses + 1 : 0;
+  misses = length < counted.length ? misses + 1 : 0;
   if (misses > 0 && misses < confirmations) {
     drawOutdated('');
     return;
   }
   misses = 0;
-  reported = length;
+  counted = deadlocks;
   count = new Count(length, JSON.stringify(deadlocks).length > maxCompleteLength ? '+' : '');
   checkDeadlockPermissions(deadlocks);
   byID('deadlocks').hidden = length === 0;

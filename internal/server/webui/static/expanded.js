@@ -11,6 +11,8 @@ let expanded = new Set();
 /** @param {string} name */
 export const isExpanded = (name) => expanded.has(name);
 
+export const expandedNames = () => [...expanded];
+
 /** Expands the rows that the URL lists, and no others. */
 export function readExpanded() {
   expanded = new Set(new URLSearchParams(location.search).getAll('open'));
@@ -21,11 +23,16 @@ export function toggleExpanded(name) {
   if (!expanded.delete(name)) {
     expanded.add(name);
   }
-  const open = [...expanded];
+  amend({ open: openParameter() });
+}
+
+/** Returns the most recently expanded names that fit in a URL. */
+export function openParameter() {
+  const open = expandedNames();
   while (encodedLength(open) > maxLengthInURL) {
     open.shift();
   }
-  amend({ open });
+  return open;
 }
 
 /** @param {string[]} names */

@@ -28,7 +28,9 @@ const endings = new Map([
   ['maximum', 'maximum hold time'],
 ]);
 
-/** Returns true if the search succeeded and found nothing. @param {Route} from @param {AbortSignal} signal */
+byID('possible').before(byID('records-table').tHead.cloneNode(true));
+
+/** Returns true if the search succeeded and found no match. @param {Route} from @param {AbortSignal} signal */
 export async function showHistory(from, signal) {
   let isEmpty = false;
   byID('history').hidden = true;
@@ -47,6 +49,8 @@ class Results {
   loading = false;
   /** @type {Span[]} */
   #spans = [];
+  /** @type {Span[]} the summaries whose locks need not all match */
+  #possible = [];
   /** @type {Map<string, Gap>} */
   #gaps = new Map();
   /** @type {Set<string>} */
@@ -98,8 +102,12 @@ class Results {
       this.#spans.push(recordSpan(record, this.#params));
     }
     for (const summary of summaries) {
-      this.#summarized += summary.locks;
-      this.#spans.push(summarySpan(summary));
+      if (matchesCompletely(summary, this.#params)) {
+        this.#summarized += summary.locks;
+        this.#spans.push(summarySpan(summary));
+      } else {
+        this.#possible.push(summarySpan(summary));
+      }
     }
     for (const gap of coverage.gaps) {
       this.#gaps.set(JSON.stringify(gap), gap);
@@ -142,7 +150,10 @@ class Results {
     const { since, until, pageToken } = this.#params;
     const older = byID('older');
     const focused = document.activeElement === older;
-    byID('history').hidden = spans.length === 0 && !pageToken;
+    byID('history').hidden = false;
+    byID('records-table').hidden = spans.length === 0;
+    byID('possible-section').hidden = this.#possible.length === 0;
+    byID('possible').replaceChildren(...this.#possible.map((span) => span.row));
     byID('records').replaceChildren(...spans.map((span) => span.row));
     older.hidden = !pageToken || spans.length >= maxLoaded;
     if (focused && older.hidden) {
@@ -163,15 +174,24 @@ class Results {
       this.#summarized > 0 ? plural(this.#summarized, 'summarized lock') : '',
       this.#waiting > 0 ? plural(this.#waiting, 'waiter') : '',
     ].filter(Boolean);
-    const { since, until, owner, token } = this.#params;
-    const none = more ? 'No matching locks so far.' : 'No matching locks were recorded. Reservations by waiting multi-locks and outages, which also make an acquire fail, are not recorded.';
+    const hasPossible = this.#possible.length > 0;
+    const isUncertain = more || hasPossible;
+    const none = isUncertain ? `No certain matches${more ? ' so far' : ''}.` : 'No matching locks were recorded. Reservations by waiting multi-locks and outages, which also make an acquire fail, are not recorded.';
     return [
       counts.length > 0 ? `${counts.join(', ')}, as of ${timestamp(now())}.` : none,
-      this.#summarized > 0 && (since || until || owner || token) ? 'Summaries may also count locks that do not match.' : '',
+      hasPossible ? 'Summaries that may include matching locks are listed at the end. They are not in the count or the timeline.' : '',
       more ? 'There are more: held locks come first, then the newest. Narrow the search, or load more below.' : '',
       this.#allWaiters ? '' : 'Some current waiters may be missing.',
     ].filter(Boolean).join(' ');
   }
+}
+
+/** Reports whether every lock of a summary matches a query. @param {Summary} summary @param {Record<string, string>} params */
+function matchesCompletely(summary, { prefix, exact, owner, token, since, until }) {
+  const namesMatch = exact ? !summary.prefix : summary.name.startsWith(prefix);
+  const ownersMatch = !owner || (!summary.moreOwners && summary.owners.every((one) => one.toLowerCase().includes(owner.toLowerCase())));
+  const exceedsPeriod = Date.parse(summary.from) < Date.parse(since) || Date.parse(summary.to) > Date.parse(until);
+  return namesMatch && ownersMatch && !token && !exceedsPeriod;
 }
 
 /**
@@ -212,9 +232,10 @@ function summarySpan(summary) {
   const granted = Date.parse(summary.from);
   const ended = Date.parse(summary.to);
   const label = plural(summary.locks, 'lock');
+  const others = summary.owners.length > 0 ? ' and others' : 'unknown';
   const row = createRow(
     [usageLink(summary)],
-    [...commas(summary.owners.map(isolated)), summary.moreOwners ? ' and others' : '', element('small', '', `tokens between ${summary.firstToken} and ${summary.lastToken}`)],
+    [...commas(summary.owners.map(isolated)), summary.moreOwners ? others : '', element('small', '', `tokens between ${summary.firstToken} and ${summary.lastToken}`)],
     `${preciseDuration(parseDuration(summary.waited))} in total`,
     timestamp(granted),
     `${preciseDuration(parseDuration(summary.held))} in total`,

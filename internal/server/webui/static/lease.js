@@ -5,7 +5,17 @@ import { between, duration, now, parseDuration, preciseDuration } from './time.j
 
 /** @import { Holder } from './api.js' */
 
-const checkWithin = 8000; // allows for two polls
+// A holder must be checked within two polls. They take longer on a busy machine.
+const minCheckWithin = 8000;
+const maxCheckWithin = 30_000;
+let lastPolls = [0, 0]; // when the last two polls that have ended began
+
+/** Records that a poll has ended, even if it failed. @param {number} began */
+export function recordPoll(began) {
+  lastPolls = [lastPolls[1], began];
+}
+
+const checkWithin = () => Math.min(Math.max(now() - lastPolls[0], minCheckWithin), maxCheckWithin);
 
 /**
  * Returns for how long a holder may have expired or renewed unnoticed, in ms, or a negative number. The watch reports
@@ -20,7 +30,7 @@ function inDoubtFor({ expiresAt, checkedAt = 0 }) {
 export const needsCheck = (holder) => Boolean(holder.expired) || inDoubtFor(holder) >= 0;
 
 /** Reports whether the check of a holder is so late that its state is unknown. @param {Holder} holder */
-export const isUnchecked = (holder) => inDoubtFor(holder) > checkWithin;
+export const isUnchecked = (holder) => inDoubtFor(holder) > checkWithin();
 
 /** Reports whether a holder let its TTL expire, rather than its minimum hold time. @param {Holder} holder */
 export const isOverdue = (holder) => Boolean(holder.expired) && !holder.finished;

@@ -7,11 +7,12 @@ import { lockLink, route, urlOf } from './route.js';
 import { timestamp } from './time.js';
 
 /** @import { NamedLimit } from './api.js' */
+/** @import { Semaphores } from './semaphores.js' */
 
 const maxBelowLocks = 10;
 
-/** @param {boolean} isOwnView @param {boolean} outage whether the cluster may be unable to report changes */
-export function drawLimits(isOwnView, outage) {
+/** @param {Semaphores} semaphores @param {boolean} isOwnView @param {boolean} outage whether the cluster may be unable to report changes */
+export function drawLimits(semaphores, isOwnView, outage) {
   const { prefix = '', search = '' } = route();
   const exact = find(prefix, search);
   const { found, filters } = exact.found.length > 0 ? exact : find(prefix.trim(), search.trim());
@@ -22,7 +23,9 @@ export function drawLimits(isOwnView, outage) {
 
   const shown = isOwnView ? found : found.slice(0, maxBelowLocks);
   const stale = outage || limits.refusal !== null;
-  syncChildren(byID('limits'), shown, (limit) => JSON.stringify(limit), createRow, () => {});
+  /** @param {HTMLTableRowElement} row @param {NamedLimit} limit */
+  const updateRow = (row, { name }) => setText(row.cells[2], outage ? '?' : (semaphores.queueLength(name)?.toLocaleString() ?? '?'));
+  syncChildren(byID('limits'), shown, (limit) => JSON.stringify(limit), createRow, updateRow);
   byID('limits-table').hidden = shown.length === 0;
   byID('limits-table').classList.toggle('stale', stale);
   setText(byID('limits-count'), limits.known ? countText(found.length, filters, stale) : unknownText(outage));
@@ -57,6 +60,7 @@ function unknownText(outage) {
 const createRow = (limit) => tableRow(
   [lockLink(limit.name)],
   cell('', '', element('span', 'limit', limitText(limit))),
+  cell('', 'Waiting'),
   cell('holder', 'Set by', isolated(limit.owner)),
   cell('when', 'Since', timestamp(limit.since)),
 );

@@ -3,7 +3,7 @@ import { showContention } from './contention.js';
 import { followDeadlocks } from './deadlocks.js';
 import { byID, setText } from './dom.js';
 import { drawEnded } from './ended.js';
-import { readExpanded } from './expanded.js';
+import { openParameter, readExpanded } from './expanded.js';
 import { showHistory } from './history.js';
 import { drawLimits } from './limit-table.js';
 import { followLimits, stopFollowingLimits } from './limits.js';
@@ -39,11 +39,12 @@ function drawNow() {
   const began = performance.now();
   drawing = false;
   const outage = outageOf(nodes) !== '';
-  drawNodes(nodes);
+  updateTabs();
+  drawNodes(nodes, outageOf(nodes));
   if (isQueryView()) {
     drawQueryStatus(nodes);
   } else {
-    drawLimits(view === 'limits', outage);
+    drawLimits(semaphores, view === 'limits', outage);
   }
   if (semaphores.visible) {
     const isRejected = !semaphores.known && semaphores.refusal !== null && !outage;
@@ -100,7 +101,9 @@ function showView() {
   }
   byID('prefix').value = at.prefix ?? '';
   byID('search').value = at.search ?? '';
-  readExpanded();
+  if (view === 'locks') {
+    readExpanded();
+  }
   applyFilters();
 }
 
@@ -135,19 +138,20 @@ function searchWithoutSpaces({ prefix = '', owner = '' }) {
 /** Applies the filters and the order of the URL to the locks or the limits. */
 function applyFilters() {
   const { prefix = '', search = '', sort, order } = route();
+  semaphores.filter(prefix, search);
   if (view === 'locks') {
-    semaphores.filter(prefix, search);
     semaphores.sort(Object.hasOwn(sortKeys, sort) ? sort : 'name', order === 'desc');
   }
   updateTabs();
   draw();
 }
 
-/** Makes the links to the other views keep the filters that apply there. */
+/** Makes the links to the views keep the filters that apply there, and the order and expanded rows of the locks. */
 function updateTabs() {
   const { prefix, search, exact, owner, token, at, since, until } = route();
   const filters = { prefix, exact, owner, token, at, since, until };
-  byID('to-locks').href = urlOf({ prefix, search });
+  const sort = semaphores.sortKey === 'name' ? '' : semaphores.sortKey;
+  byID('to-locks').href = urlOf({ prefix, search, sort, order: semaphores.descending ? 'desc' : '', open: openParameter() });
   byID('to-limits').href = urlOf({ view: 'limits', prefix, search });
   byID('to-history').href = urlOf({ view: 'history', ...filters });
   byID('to-contention').href = urlOf({ view: 'contention', ...filters });

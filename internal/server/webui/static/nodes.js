@@ -62,12 +62,12 @@ export class Nodes {
     this.#changed();
   }
 
-  /** The raw errors of an outage. They are long, so they open from the health line. */
+  /** The raw errors of an outage or an endpoint. They are long, so they open from the health line. */
   get errors() {
     if (this.refusal) {
       return [this.refusal.message];
     }
-    return this.outage ? (this.status.warnings ?? []) : [];
+    return (this.status.warnings ?? []).filter((warning) => this.outage || endpointFailure.test(warning));
   }
 
   /** The warnings that are always visible. */
@@ -75,7 +75,7 @@ export class Nodes {
     if (!this.known || this.refusal) {
       return [];
     }
-    const own = this.outage ? [] : (this.status.warnings ?? []);
+    const own = this.outage ? [] : (this.status.warnings ?? []).map(explainWarning);
     return [...limitsOfView(this.status), ...own];
   }
 
@@ -120,9 +120,9 @@ function limitsOfView(status) {
   return [];
 }
 
-/** @param {Nodes} nodes */
-export function drawNodes(nodes) {
-  const { className, summary, facts } = health(nodes);
+/** @param {Nodes} nodes @param {string} outage why the displayed locks may be out of date, or "" */
+export function drawNodes(nodes, outage) {
+  const { className, summary, facts } = health(nodes, outage);
   byID('cluster').hidden = !nodes.known && nodes.outage === '';
   byID('cluster').className = className;
   setText(byID('health'), summary);
@@ -137,8 +137,8 @@ export function drawNodes(nodes) {
   syncChildren(byID('nodes'), nodes.status.nodes, (n) => n.id, createNode, (made, node) => updateNode(made, node, nodes));
 }
 
-/** Returns the line that summarizes the cluster. @param {Nodes} nodes */
-function health({ known, status, outage, refusal, committed, errors, warnings }) {
+/** Returns the line that summarizes the cluster. @param {Nodes} nodes @param {string} outage */
+function health({ known, status, refusal, committed, errors, warnings }, outage) {
   if (!known || refusal) {
     return { className: 'bad', summary: outage, facts: [] };
   }
@@ -195,13 +195,18 @@ const outages = [
   [/refused/, 'The node is not running: its machine refuses connections.'],
   [/no such host|lookup /, 'Its host name cannot be resolved.'],
   [/no route to host|is unreachable|host is down/, 'There is no network route to its machine.'],
-  [/deadline|timeout|timed out/i, 'The node does not respond. Its machine may be down, overloaded or cut off.'],
+  [/deadline|timeout|timed out|not respond|no response/i, 'The node does not respond. Its machine may be down, overloaded or cut off.'],
   [/x509|certificate|tls:/, 'The TLS handshake failed. Check the certificates of both nodes.'],
   [/reset|EOF|closed|closing|broken pipe/, 'The connection was lost. The node may have stopped or be restarting.'],
 ];
 
 /** Describes in plain words why a node is unreachable. @param {string} error */
 const explainOutage = (error) => outages.find(([pattern]) => pattern.test(error))?.[1] ?? 'The node cannot be reached.';
+
+const endpointFailure = /^cannot query (\S+) \((.*)\)$/s; // a warning of "semanode ui"
+
+/** @param {string} warning */
+const explainWarning = (warning) => warning.replace(endpointFailure, (_, address, error) => `“semanode ui” cannot query ${address}. ${explainOutage(error)}`);
 
 /**
  * A node lags if it has not applied what was committed at the previous poll. Later entries may be in flight.

@@ -25,7 +25,7 @@ export function checkDeadlockPermissions(deadlocks) {
 }
 
 /** @param {Semaphore} lock */
-function mentionsHiddenName({ holders, reservations = [] }) {
-  return holders.some(({ also }) => also?.some(({ name }) => name === hiddenName)) ||
+function mentionsHiddenName({ holders, line = [], reservations = [] }) {
+  return [...holders, ...line].some(({ also }) => also?.some(({ name }) => name === hiddenName)) ||
     reservations.some(({ waitingFor }) => waitingFor === hiddenName);
 }

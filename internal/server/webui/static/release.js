@@ -5,14 +5,18 @@ import { get, post, Refusal } from './api.js';
 import { byID, element, isolated, readable, setText, syncChildren } from './dom.js';
 import { sinceRenewal, ttlOf } from './lease.js';
 import { isPause, limitOf, limitText } from './limits.js';
+import { explain as causeOf } from './notices.js';
+import { createReport } from './outcomes.js';
 import { between, duration, lastLeaseEnd, timestamp } from './time.js';
 
 /** @import { Holder, Limit, Semaphore } from './api.js' */
+/** @import { Report } from './outcomes.js' */
 
 const dialog = byID('release');
 const confirm = byID('release-confirm');
 const progress = byID('release-progress');
 const gone = 'This holder no longer holds the lock.';
+const ignoreInputFor = 500; // in ms, so that a double tap cannot confirm a dialog that it has opened
 
 let shown = new AbortController(); // keeps late responses out of the dialog for another lock
 
@@ -33,7 +37,8 @@ export function askToEnd(lock, holder, force) {
   byID('release-safe').hidden = force;
   byID('release-warning').hidden = !force;
   confirm.className = force ? 'danger' : 'primary';
-  confirm.onclick = () => end(name, holder.holderToken, force, signal);
+  const report = createReport(force ? 'forced release' : 'revocation', name, holder.owner);
+  ignoreInputBriefly(() => end(name, holder.holderToken, force, report, signal), signal);
   confirm.form.reset();
   setText(confirm, force ? 'Force release' : 'Revoke');
   setText(progress, '');
@@ -43,6 +48,18 @@ export function askToEnd(lock, holder, force) {
   dialog.showModal();
   dialog.scrollTop = 0; // the focus on a button has scrolled past the facts
   followLease(name, holder.holderToken, signal);
+}
+
+/** Connects the button that ends the lock once the user can have seen the dialog. @param {() => void} action @param {AbortSignal} signal */
+function ignoreInputBriefly(action, signal) {
+  confirm.onclick = null;
+  confirm.ariaDisabled = 'true'; // unlike a disabled button, it keeps its place in the tab order
+  setTimeout(() => {
+    if (!signal.aborted) {
+      confirm.onclick = action;
+      confirm.ariaDisabled = null;
+    }
+  }, ignoreInputFor);
 }
 
 /** Shows or hides the button that ends the lock, and the text that explains it. @param {boolean} offered */
@@ -127,25 +144,47 @@ async function findHolder(name, token, signal) {
   return { lock, holder: lock.holders.find((h) => h.holderToken === token) }; // the oldest are listed, so a holder cannot drop out
 }
 
-/** @param {string} name @param {string} token @param {boolean} force @param {AbortSignal} signal */
-async function end(name, token, force, signal) {
+/** Names the newest holder, which is the successor of one that has just ended. @param {Semaphore} lock */
+function successorText({ holders, holding }) {
+  const newest = holders.at(-1);
+  const others = holding > 1 ? ` and ${(holding - 1).toLocaleString()} more` : '';
+  return newest ? `It is now held by “${readable(newest.owner)}”${others}.` : 'It now has no holder.';
+}
+
+/** @param {string} name @param {string} token @param {boolean} force @param {Report} report @param {AbortSignal} signal */
+async function end(name, token, force, report, signal) {
   offerAction(false);
   byID('release-error').hidden = true;
   setText(byID('release-title'), force ? 'Forced release' : 'Revocation');
   setText(progress, 'Requested. Waiting for the cluster…');
+  report('Requested', 'Waiting for the cluster…');
   try {
     await (force ? post('v1/force-release', { name, token }) : post('v1/revoke', { name, token, grace: confirm.form.grace.value }));
-    signal.throwIfAborted();
-    await (force ? dialog.close() : follow(name, token, signal));
   } catch (error) {
+    const refusal = Refusal.from(error);
+    report(uncertain.includes(refusal.code) ? 'Unknown' : 'Failed', explain(refusal, force));
     if (!signal.aborted) {
-      showFailure(Refusal.from(error), force);
+      showFailure(refusal, force);
     }
+    return;
   }
+  if (!force) {
+    report('Done', 'The lock ends when the holder releases it or its TTL expires.');
+    await follow(name, token, report, signal);
+    return;
+  }
+  if (!signal.aborted) {
+    dialog.close();
+  }
+  report('Done', '');
+  report('Done', await get('v1/get', { name }).then(({ body }) => successorText(body), () => 'Its next holder is unknown.'));
 }
 
+/** The errors after which the request may have taken effect. The code is empty if the response was cut off. */
+const uncertain = ['UNREACHABLE', 'PROXY_ERROR', 'OUTCOME_UNKNOWN', 'INTERNAL', ''];
+
 /** The errors after which the same request may succeed. */
-const temporary = ['UNREACHABLE', 'PROXY_ERROR', 'OUTCOME_UNKNOWN', 'NOT_LEADER', 'CLOSED', 'OVERLOADED', 'LIMIT'];
+const temporary = [...uncertain, 'NOT_LEADER', 'CLOSED', 'OVERLOADED', 'LIMIT'];
 
 /** @param {Refusal} refusal @param {boolean} force */
 function showFailure(refusal, force) {
@@ -159,24 +198,29 @@ function showFailure(refusal, force) {
   }
 }
 
-/** Displays the state of a revoked lock until it has ended or the dialog is closed. @param {string} name @param {string} token @param {AbortSignal} signal */
-async function follow(name, token, signal) {
-  for (let done = false; !done && dialog.open; await pause()) {
+/**
+ * Displays the state of a revoked lock until it has ended or the dialog is closed.
+ * @param {string} name @param {string} token @param {Report} report @param {AbortSignal} signal
+ */
+async function follow(name, token, report, signal) {
+  for (let done = false; !done && dialog.open && !signal.aborted; await pause()) {
     let text = '';
     try {
-      const { holder } = await findHolder(name, token, signal);
+      const { lock, holder } = await findHolder(name, token, signal);
       if (!holder) {
-        [done, text] = [true, 'Done. This holder no longer holds the lock.'];
+        [done, text] = [true, `Done. ${gone} ${successorText(lock)}`];
+        report('Done', successorText(lock));
       } else if (holder.finished) {
         text = `The holder has released the lock. Its minimum hold time lasts until ${timestamp(holder.expiresAt ?? 0)}.`;
       } else {
         text = `Revoked. Waiting for the holder to release the lock, or for its TTL to expire by ${timestamp(lastLeaseEnd(holder, holder.expiresAt ?? ''))}. It stays revoked if you close this dialog.`;
       }
     } catch (error) {
-      text = `Revoked, but the lock may still be held. Retrying the check, which failed: ${/** @type {Error} */ (error).message}`;
+      text = `Revoked, but the lock may still be held. Retrying the check, which failed: ${causeOf(Refusal.from(error))}`;
     }
-    signal.throwIfAborted();
-    setText(progress, text);
+    if (!signal.aborted) {
+      setText(progress, text);
+    }
   }
 }
 
@@ -189,7 +233,8 @@ dialog.addEventListener('close', () => {
 });
 
 /** @param {Refusal} refusal @param {boolean} force */
-function explain({ code, message }, force) {
+function explain(refusal, force) {
+  const { code, message } = refusal;
   const outcomeUnknown = `The lock may or may not have been ${force ? 'released' : 'revoked'}. It is safe to try again.`;
   switch (code) {
     case 'DENIED':
@@ -202,6 +247,6 @@ function explain({ code, message }, force) {
     case 'PROXY_ERROR':
       return `${message} ${outcomeUnknown}`;
     default:
-      return message;
+      return uncertain.includes(code) ? `The cluster did not confirm the request. ${outcomeUnknown}` : causeOf(refusal);
   }
 }

@@ -17,26 +17,24 @@ export function hasInvalidEscape() {
   return [...new URLSearchParams(withoutValidReplacements).values()].some((value) => value.includes('\ufffd'));
 }
 
-/** Returns the URL of a route, without its empty parameters. @param {Route} to */
-export function urlOf(to) {
-  const query = new URLSearchParams(Object.entries(to).filter(([, value]) => value)).toString();
-  return query ? `?${query}` : location.pathname;
-}
-
 /**
- * Changes parameters of the current view without adding a browser history entry.
- * @param {Record<string, string | string[]>} changes a list repeats its parameter
+ * Returns the URL of a route, without its empty parameters.
+ * @param {Record<string, string | string[]>} to a list repeats its parameter
+ * @param {string} [base] a query string whose other parameters are kept
  */
-export function amend(changes) {
-  const query = new URLSearchParams(location.search);
-  for (const [name, value] of Object.entries(changes)) {
+export function urlOf(to, base = '') {
+  const query = new URLSearchParams(base);
+  for (const [name, value] of Object.entries(to)) {
     query.delete(name);
     for (const one of [value].flat().filter(Boolean)) {
       query.append(name, one);
     }
   }
-  history.replaceState(null, '', String(query) ? `?${query}` : location.pathname);
+  return String(query) ? `?${query}` : location.pathname;
 }
+
+/** Changes parameters of the current view without adding a browser history entry. @param {Record<string, string | string[]>} changes */
+export const amend = (changes) => history.replaceState(null, '', urlOf(changes, location.search));
 
 /** @param {string} url */
 export function navigate(url) {

@@ -2,9 +2,9 @@
 // The UI's view of the locks under a prefix.
 
 import { Refusal, watch } from './api.js';
-import { isExpanded } from './expanded.js';
+import { expandedNames, isExpanded } from './expanded.js';
 import { fold, isFree, isGroup, StableRows } from './folding.js';
-import { needsCheck } from './lease.js';
+import { needsCheck, recordPoll } from './lease.js';
 import { compare, Deadlines, sortKeys } from './order.js';
 import { Poll } from './poll.js';
 import { now } from './time.js';
@@ -58,6 +58,8 @@ export class Semaphores {
 
   #rows = new StableRows('');
   #deadlines = new Deadlines();
+  /** @type {string[]} the expanded names that are known to be locks, rather than the prefixes of groups */
+  #expandedLocks = [];
   /** @type {string[]} the names after which the last poll left locks out */
   #cuts = [];
   #polled = false; // whether held is the result of a poll, and polling has continued since
@@ -95,17 +97,33 @@ export class Semaphores {
     return this.searchedTo !== '' && !this.#cuts.some((name) => name.startsWith(prefix));
   }
 
+  /** Returns the number of requests in a name's queue, or null unless the watch reports it. @param {string} name */
+  queueLength(name) {
+    return this.followed && name.startsWith(this.prefix) ? (this.held.get(name)?.waiting ?? 0) : null;
+  }
+
   /** Returns the known matches, the number of their rows, and the rows to display, in order: the first and the expanded ones. */
   get shown() {
     const text = this.text.toLowerCase();
     const keyOf = sortKeys[this.sortKey];
     const at = now();
     const locks = [...this.held.values()].filter((s) => s.name.startsWith(this.prefix) && matches(s, text));
-    const rows = this.folds ? this.#rows.update(locks, this.complete) : locks;
+    const rows = this.#withExpanded(this.folds ? this.#rows.update(locks, this.complete) : locks);
     const all = rows.map((row) => ({ row, key: isGroup(row) ? row.name : keyOf(row, at, this.#deadlines) }));
     all.sort((a, b) => (this.descending ? -1 : 1) * compare(a.key, b.key) || compare(a.row.name, b.row.name));
     const displayed = all.map(({ row }) => row).filter(({ name }, i) => i < this.wanted || isExpanded(name));
     return { locks, rowCount: all.length, rows: displayed };
+  }
+
+  /** Adds a row for each expanded lock that has none, because it is free, in a group or no match. @param {Row[]} rows @returns {Row[]} */
+  #withExpanded(rows) {
+    /** @param {string} name */
+    const rowOf = (name) => rows.find((row) => row.name === name);
+    /** @param {string} name */
+    const isLock = (name) => this.#expandedLocks.includes(name) || this.held.has(name) || 'holders' in (rowOf(name) ?? {});
+    this.#expandedLocks = expandedNames().filter(isLock);
+    const missing = this.#expandedLocks.filter((name) => name.startsWith(this.prefix) && !rowOf(name));
+    return [...rows, ...missing.map((name) => this.held.get(name) ?? { name, holders: [], holding: 0, waiting: 0, unknown: !this.followed })];
   }
 
   /** @param {string} prefix @param {string} text */
@@ -275,6 +293,7 @@ export class Semaphores {
     const poll = new Poll();
     this.#poll = poll;
     this.#nextPoll = Infinity;
+    const began = now();
     try {
       await (this.followed ? this.#pollRenewals(poll) : this.#pollLocks(poll));
     } catch (error) {
@@ -286,7 +305,8 @@ export class Semaphores {
     }
     if (!poll.canceled) {
       this.#deadlines.retain(this.held);
-      this.#nextPoll = performance.now() + poll.rest;
+      this.#nextPoll = performance.now() + (this.followed ? 0 : poll.rest); // a rest would leave renewals unchecked
+      recordPoll(began);
       this.#changed();
     }
   }

@@ -41,7 +41,8 @@ export function drawSemaphores(semaphores, outage, redraw) {
   byID('locks-table').classList.toggle('stale', stale);
   byID('more').hidden = (rows.length === rowCount && !semaphores.more) || semaphores.searchedTo !== null;
   markSorted(byID('locks-table'), semaphores.sortKey, semaphores.descending);
-  const shown = rows.reduce((sum, row) => sum + (isGroup(row) ? row.locks.length : Number(!isFree(row))), 0);
+  const inRows = new Set(rows.flatMap((row) => (isGroup(row) ? row.locks : [row])));
+  const shown = locks.filter((lock) => inRows.has(lock)).length;
   const count = semaphores.known ? countText(semaphores, locks.length, shown) : unknownText(semaphores, outage);
   const lastKnown = stale && semaphores.known && semaphores.searchedTo === null;
   setText(byID('count'), lastKnown ? `Last known state: ${count}` : count);
@@ -143,7 +144,7 @@ function updateRow(row, s, mark) {
   const shown = shownHolder(s);
   const others = s.holding > 1 ? `and ${new Count(s.holding - 1, mark)} more` : '';
   setText(holder.children[0], readable(programOwner(shown?.owner ?? '')));
-  setText(holder.children[1], isFree(s) ? `free${mark}` : others);
+  setText(holder.children[1], s.unknown ? 'not listed, and there are no live updates' : isFree(s) ? `free${mark}` : others);
   holder.dataset.label = shown ? 'Held by' : '';
   const stale = mark === '?';
   drawNotes(holder.children[2], summaryNotes(s, stale));
@@ -219,7 +220,7 @@ function summaryNotes(s, stale) {
 /** @param {Limit} limit @param {string} [suffix] */
 const limitNote = (limit, suffix = '') => note('limit', `${limitText(limit)} by `, { owner: limit.owner }, suffix);
 
-/** Describes the name that a multi-lock waits for. @param {string} name @param {Limit} [limit] @returns {Piece[]} */
+/** Describes a name that a multi-lock needs. @param {string} name @param {Limit} [limit] @returns {Piece[]} */
 function awaited(name, limit = limitOf(name)) {
   return limit ? [{ name }, ' (', ...limitNote(limit).pieces, ')'] : [{ name }];
 }
@@ -341,7 +342,11 @@ function updateWaiter(item, waiter, { name, limit }) {
   }
   const [text, notes] = item.children[1].children;
   setText(text, facts.join(' · '));
-  drawNotes(notes, waiter.names && limit ? [note('limit', 'waiting for ', ...awaited(name, limit))] : []);
+  const others = (waiter.also ?? []).flatMap((part, i) => [i === 0 ? 'also needs ' : ', ', ...awaited(part.name), mode(part)]);
+  drawNotes(notes, [
+    ...(waiter.names && limit ? [note('limit', 'waiting for ', ...awaited(name, limit))] : []),
+    ...(others.length > 0 ? [note('', ...others)] : []),
+  ]);
 }
 
 /** @param {Waiter} waiter */

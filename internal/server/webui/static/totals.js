@@ -21,7 +21,8 @@ export function drawTotals(locks, mark, outage) {
   drawTotal('expired', known ? expired : null, 'overdue');
   linkToExpired(byID('to-expired'), known ? expired.value : 0, route());
 
-  const deadlocks = outage ? null : deadlockCount();
+  const { prefix = '', search = '' } = route();
+  const deadlocks = outage ? null : deadlockCount(prefix, search);
   drawTotal('deadlocks', deadlocks, 'bad');
   setText(byID('total-deadlocks').nextElementSibling, deadlocks?.value === 1 ? 'deadlock' : 'deadlocks');
 
