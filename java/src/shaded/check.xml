@@ -20,7 +20,7 @@
         <linecontainsregexp negate="true" regexp="-> (javax?|jdk|sun)\."/>
         <!-- The optional dependencies of the adapters. -->
         <linecontainsregexp negate="true" regexp="-> (net\.javacrumbs\.shedlock|org\.springframework)\."/>
-        <linecontainsregexp negate="true" regexp="\.(Jpa|Hibernate)Fence\S* +-> (jakarta\.persistence|org\.hibernate)\."/>
+        <linecontainsregexp negate="true" regexp="\.(JpaFence|HibernateFence|StoredEntities|EntityState)\S* +-> (jakarta\.persistence|org\.hibernate)\."/>
         <!-- Netty's optional loggers, codecs and TLS providers. It requires no other library. -->
         <linecontainsregexp negate="true" regexp="\.io\.netty\.\S+ +-> (?!io\.github\.semanode\.)"/>
         <linecontainsregexp negate="true" regexp="-> \S+\.io\.netty\.(internal\.tcnative|pkitesting)\."/>

@@ -30,17 +30,18 @@ public final class JpaFence {
      * Fences the entity manager's transaction as {@link Fence#advance} does, and throws the same unchecked exceptions.
      * Call it first in the transaction. It never flushes, and a failed check marks the transaction for rollback.
      *
-     * <p>It refreshes every entity that the entity manager has loaded. They stay managed, but read their fields again,
-     * because a refresh replaces collections and embedded objects. It cannot refresh a detached entity, so do not merge
-     * one that was loaded without the lock. From then on, the entity manager does not read the second-level cache or
-     * the query cache, unless a query sets its own cache mode.
+     * <p>It refreshes each loaded entity whose rows have changed, which include those of its loaded collections and
+     * their members. Read an entity's fields again afterwards, because a refresh replaces collections and embedded
+     * objects. It cannot refresh a detached entity, so do not merge one that was loaded without the lock. From then on,
+     * the entity manager does not read the second-level cache or the query cache, unless a query sets its own cache
+     * mode.
      *
      * <p>A further call with the same hold in the same transaction checks only the token, and keeps pending changes.
      *
      * @throws StaleTokenException if the table has a higher token
      * @throws InvalidRequestException if the entity manager has pending changes, has no transaction, or is not
      *     that of a supported Hibernate. A JSON or converted field counts as changed if its class does not implement
-     *     {@code equals}.
+     *     {@code equals}. It is also thrown if Hibernate ignores an enabled filter in a refresh.
      * @throws jakarta.persistence.PersistenceException if a statement fails, or the row of a loaded entity was deleted
      */
     public static void advance(EntityManager entityManager, Hold hold) {
