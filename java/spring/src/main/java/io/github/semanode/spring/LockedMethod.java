@@ -84,10 +84,15 @@ final class LockedMethod {
     }
 
     List<String> names(@Nullable Object[] arguments) {
-        return templates.stream()
-                .map(template -> template.evaluate(method, arguments))
+        List<String> names = templates.stream()
+                .flatMap(template -> template.evaluate(method, arguments).stream())
                 .distinct()
                 .toList();
+        if (names.isEmpty()) {
+            throw new IllegalArgumentException("cannot lock " + method + ", because its collection of keys is empty:"
+                    + " skip the call if it has no work");
+        }
+        return names;
     }
 
     NamedLock lock(Sema sema, List<String> names) {

@@ -4,6 +4,7 @@ import java.lang.reflect.Method;
 import java.math.BigInteger;
 import java.time.LocalDate;
 import java.time.YearMonth;
+import java.util.Collection;
 import java.util.List;
 import java.util.Set;
 import java.util.UUID;
@@ -61,22 +62,25 @@ final class NameTemplate {
         return parts.getFirst() instanceof LiteralExpression literal ? literal.getValue() : "";
     }
 
-    /** Returns the name for a call, or throws an {@link IllegalArgumentException}. */
-    String evaluate(Method method, @Nullable Object[] arguments) {
+    /** Returns a call's name, or one for each key of a collection, or throws an {@link IllegalArgumentException}. */
+    List<String> evaluate(Method method, @Nullable Object[] arguments) {
         var context = new MethodBasedEvaluationContext(null, method, arguments, PARAMETER_NAMES);
-        StringBuilder name = new StringBuilder();
+        List<String> names = List.of("");
         try {
             for (Expression part : parts) {
                 if (part instanceof SpelExpression expression) {
                     requireStableOperands(expression.getAST(), new ExpressionState(context));
                 }
-                name.append(stableText(part.getValue(context)));
+                List<String> keys = stableTexts(part.getValue(context));
+                names = names.stream()
+                        .flatMap(start -> keys.stream().map(start::concat))
+                        .toList();
             }
         } catch (IllegalArgumentException | EvaluationException e) {
             String message = "cannot build the lock name \"%s\" of %s: %s".formatted(text, method, e.getMessage());
             throw new IllegalArgumentException(message, e);
         }
-        return name.toString();
+        return names;
     }
 
     /** Applies the rule for keys to each operand of a concatenation, as in {@code #{'account/' + #id}}. */
@@ -91,6 +95,12 @@ final class NameTemplate {
                 stableText(operand.getValue(state));
             }
         }
+    }
+
+    private static List<String> stableTexts(@Nullable Object value) {
+        return value instanceof Collection<?> keys
+                ? keys.stream().map(NameTemplate::stableText).toList()
+                : List.of(stableText(value));
     }
 
     private static String stableText(@Nullable Object value) {

@@ -2,6 +2,7 @@ package io.github.semanode.spring;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.assertj.core.api.Assertions.fail;
 
 import io.github.semanode.Hold;
 import io.github.semanode.LockHeldException;
@@ -15,6 +16,8 @@ import java.io.IOException;
 import java.time.DayOfWeek;
 import java.time.LocalDate;
 import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Collection;
 import java.util.Date;
 import java.util.List;
 import java.util.Objects;
@@ -22,6 +25,7 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.FutureTask;
+import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.springframework.beans.factory.annotation.Autowired;
@@ -75,6 +79,11 @@ class LockingTest {
                 fence = false,
                 waitLimit = "0")
         public void both(String first, String second, Methods.Action work) throws Exception {
+            work.execute();
+        }
+
+        @Locked(value = "item/#{#keys}/stock", fence = false)
+        public void all(Collection<?> keys, Methods.Action work) throws Exception {
             work.execute();
         }
 
@@ -133,6 +142,29 @@ class LockingTest {
     void rejectsSuchAKeyInsideAnExpression() {
         assertThatThrownBy(() -> orders.concatenated(null)).hasMessageContaining("a key is null");
         assertThatThrownBy(() -> orders.concatenated(new Account())).hasMessageContaining("no stable text");
+    }
+
+    @Test
+    void collectionFormsOneMultiLock() throws Exception {
+        orders.all(List.of(2, 1, 2), () -> {
+            for (String name : List.of("item/1/stock", "item/2/stock")) {
+                assertThat(sema.get(name).holders()).hasSize(1);
+                Hold outer = Locks.current();
+                orders.run(name, () -> assertThat(Locks.current()).isSameAs(outer));
+            }
+        });
+        orders.all(IntStream.range(0, 32).boxed().toList(), () -> {});
+    }
+
+    @Test
+    void rejectsAnInvalidCollectionBeforeTheMethod() {
+        Methods.Action work = () -> fail("the method ran");
+        assertThatThrownBy(() -> orders.all(List.of(), work)).hasMessageContaining("collection of keys is empty");
+        assertThatThrownBy(() -> orders.all(Arrays.asList(1, null), work)).hasMessageContaining("a key is null");
+        assertThatThrownBy(() -> orders.all(List.of(List.of(1)), work)).hasMessageContaining("no stable text");
+        assertThatThrownBy(() -> orders.all(IntStream.range(0, 33).boxed().toList(), work))
+                .hasMessageContaining("at most 32 names");
+        assertThatThrownBy(() -> orders.concatenated(List.of(1))).hasMessageContaining("no stable text");
     }
 
     @Test
