@@ -1,6 +1,8 @@
 package io.github.semanode.spring;
 
+import java.util.List;
 import java.util.Set;
+import java.util.concurrent.CopyOnWriteArrayList;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.boot.context.properties.bind.Bindable;
@@ -18,6 +20,7 @@ final class FencingPostProcessor implements BeanPostProcessor, PriorityOrdered {
             isPresent("org.springframework.orm.jpa.JpaTransactionManager") && isPresent("org.hibernate.Session");
 
     private final Set<String> unfencedDataSources;
+    private final List<DataSource> listedPools = new CopyOnWriteArrayList<>();
 
     /** It binds its property itself, because it is created before the bean of the properties can be. */
     FencingPostProcessor(Environment environment) {
@@ -34,12 +37,15 @@ final class FencingPostProcessor implements BeanPostProcessor, PriorityOrdered {
 
     @Override
     public Object postProcessAfterInitialization(Object bean, String name) {
-        JdbcTransactionFence.attachTo(bean);
+        JdbcTransactionFence.attachTo(bean, listedPools);
         if (HAS_HIBERNATE) {
-            JpaTransactionFence.attachTo(bean);
+            JpaTransactionFence.attachTo(bean, listedPools);
         }
-        if (bean instanceof DataSource dataSource && !unfencedDataSources.contains(name)) {
-            return FencedDataSource.wrap(dataSource);
+        if (bean instanceof DataSource dataSource) {
+            if (!unfencedDataSources.contains(name)) {
+                return FencedDataSource.wrap(dataSource);
+            }
+            listedPools.add(dataSource);
         }
         return bean;
     }

@@ -1,6 +1,7 @@
 package io.github.semanode.spring;
 
 import java.sql.Connection;
+import java.util.List;
 import java.util.Objects;
 import javax.sql.DataSource;
 import org.jspecify.annotations.Nullable;
@@ -12,14 +13,15 @@ import org.springframework.transaction.PlatformTransactionManager;
 final class JdbcTransactionFence extends TransactionFence {
     private final DataSourceTransactionManager manager;
 
-    private JdbcTransactionFence(DataSourceTransactionManager manager) {
+    private JdbcTransactionFence(DataSourceTransactionManager manager, List<DataSource> listedPools) {
+        super(listedPools);
         this.manager = manager;
     }
 
     /** Adds a fence to the bean if it is a manager of this kind. */
-    static void attachTo(Object bean) {
+    static void attachTo(Object bean, List<DataSource> listedPools) {
         if (bean instanceof DataSourceTransactionManager manager) {
-            manager.addListener(new JdbcTransactionFence(manager));
+            manager.addListener(new JdbcTransactionFence(manager, listedPools));
         }
     }
 

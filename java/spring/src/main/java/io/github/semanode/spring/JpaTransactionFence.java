@@ -28,14 +28,15 @@ final class JpaTransactionFence extends TransactionFence {
 
     private final JpaTransactionManager manager;
 
-    private JpaTransactionFence(JpaTransactionManager manager) {
+    private JpaTransactionFence(JpaTransactionManager manager, List<DataSource> listedPools) {
+        super(listedPools);
         this.manager = manager;
     }
 
     /** Adds a fence to the bean if it is a manager of this kind. */
-    static void attachTo(Object bean) {
+    static void attachTo(Object bean, List<DataSource> listedPools) {
         if (bean instanceof JpaTransactionManager manager) {
-            manager.addListener(new JpaTransactionFence(manager));
+            manager.addListener(new JpaTransactionFence(manager, listedPools));
         }
     }
 

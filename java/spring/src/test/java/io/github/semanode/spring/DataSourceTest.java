@@ -16,6 +16,7 @@ import java.util.concurrent.CompletableFuture;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.postgresql.PGConnection;
+import org.springframework.beans.factory.annotation.Qualifier;
 import org.springframework.boot.jdbc.autoconfigure.DataSourceProperties;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Primary;
@@ -24,9 +25,11 @@ import org.springframework.dao.PessimisticLockingFailureException;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
+import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.annotation.EnableTransactionManagement;
+import org.springframework.transaction.support.TransactionTemplate;
 
 /** The wrapper of the DataSource, and applications that configure their own. */
 class DataSourceTest {
@@ -52,6 +55,35 @@ class DataSourceTest {
         @Primary
         DataSource lazy(HikariDataSource pool) {
             return new LazyConnectionDataSourceProxy(pool);
+        }
+    }
+
+    /** The further pools reach the application's own database, where a check would fail. */
+    static class FurtherManagers {
+        @Bean
+        @Primary
+        PlatformTransactionManager transactionManager(DataSource dataSource) {
+            return new JdbcTransactionManager(dataSource);
+        }
+
+        @Bean(defaultCandidate = false)
+        DataSource listed(DataSourceProperties properties) {
+            return new DriverManagerDataSource(properties.getUrl(), properties.getUsername(), "");
+        }
+
+        @Bean
+        JdbcTransactionManager ofListed(@Qualifier("listed") DataSource listed) {
+            return new JdbcTransactionManager(listed);
+        }
+
+        @Bean
+        JdbcTransactionManager ofWrapper(@Qualifier("listed") DataSource listed) {
+            return new JdbcTransactionManager(new LazyConnectionDataSourceProxy(listed));
+        }
+
+        @Bean
+        JdbcTransactionManager ofNoBean(DataSourceProperties properties) {
+            return new JdbcTransactionManager(listed(properties));
         }
     }
 
@@ -175,6 +207,23 @@ class DataSourceTest {
     }
 
     @Test
+    void onlyAListedPoolGoesUnfenced() {
+        try (App app =
+                new App(App.Stack.JDBC_POSTGRES, List.of(FurtherManagers.class), "sema.unfenced-data-sources=listed")) {
+            app.methods.around(1, () -> {
+                app.database.overtake(1);
+                writeThrough(app, "ofListed");
+                writeThrough(app, "ofWrapper");
+                assertThatThrownBy(() -> writeThrough(app, "ofNoBean"))
+                        .hasMessageContaining("declare the pool as a bean");
+                assertThatThrownBy(() -> app.transaction(() -> {})).isInstanceOf(StaleTokenException.class);
+            });
+            assertThat(app.database.total()).isEqualTo(2);
+            app.assertNothingIsOpen();
+        }
+    }
+
+    @Test
     void readOnlyPoolNeedsNoTableAndCannotWrite() {
         App app = App.shared(App.Stack.JDBC_POSTGRES);
         try (HikariDataSource replica = new HikariDataSource()) {
@@ -211,6 +260,13 @@ class DataSourceTest {
                     .isInstanceOf(StaleTokenException.class);
         }
         assertThat(app.database.total()).isZero();
+    }
+
+    private static void writeThrough(App app, String managerName) {
+        JdbcTransactionManager manager = app.context.getBean(managerName, JdbcTransactionManager.class);
+        JdbcTemplate jdbc = new JdbcTemplate(manager.getDataSource());
+        new TransactionTemplate(manager)
+                .executeWithoutResult(_ -> jdbc.update("UPDATE account SET balance = balance + 1 WHERE id = 1"));
     }
 
     private static void execute(Connection connection, String sql) {
