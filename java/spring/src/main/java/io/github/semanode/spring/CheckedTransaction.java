@@ -1,6 +1,7 @@
 package io.github.semanode.spring;
 
 import io.github.semanode.Fence;
+import io.github.semanode.OldSnapshotException;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
@@ -20,6 +21,16 @@ import java.util.concurrent.CopyOnWriteArrayList;
  * and before its commit. If the outer one has failed or lost its connection, the rows are free, and it runs its own.
  */
 final class CheckedTransaction {
+    @FunctionalInterface
+    interface Action<X extends Exception> {
+        void run() throws X;
+    }
+
+    /** PostgreSQL's states for lock_timeout and statement_timeout. */
+    private static final List<String> POSTGRES_TIMEOUTS = List.of("55P03", "57014");
+
+    private static final int MYSQL_LOCK_WAIT_TIMEOUT = 1205;
+
     /** The idle limit that {@link Fence#advance} sets in PostgreSQL. */
     private static final Duration CHECK_IDLE_LIMIT = Duration.ofSeconds(10);
 
@@ -61,14 +72,27 @@ final class CheckedTransaction {
         return CHECKING.isBound() ? List.of() : Locks.fenced();
     }
 
-    /** Runs a check that reaches the database through a fenced connection. */
-    static void runUnchecked(Runnable check) {
-        ScopedValue.where(CHECKING, true).run(check);
+    /** Runs a step of a check that reaches the database through a fenced connection. */
+    static <X extends Exception> void runUnchecked(Action<X> step) throws X {
+        ScopedValue.where(CHECKING, true).call(() -> {
+            step.run();
+            return true;
+        });
     }
 
     /** Reports whether the database has rolled the transaction back, as after a deadlock. */
     static boolean isRollback(SQLException e) {
         return e.getSQLState() != null && e.getSQLState().startsWith("40");
+    }
+
+    /** Reports whether another transaction may have caused the failure of a check, so that a later one can pass. */
+    static boolean isContention(Exception failure) {
+        if (!(failure instanceof SQLException e)) {
+            return failure instanceof OldSnapshotException;
+        }
+        return isRollback(e)
+                || POSTGRES_TIMEOUTS.contains(String.valueOf(e.getSQLState()))
+                || e.getErrorCode() == MYSQL_LOCK_WAIT_TIMEOUT;
     }
 
     /** Checks a token unless that has been done, and lets the transaction be idle for at least the given time. */
@@ -115,11 +139,10 @@ final class CheckedTransaction {
     }
 
     private void checkOrBorrow(HeldLock lock) throws SQLException {
-        ScopedValue.where(CHECKING, true).call(() -> {
+        runUnchecked(() -> {
             if (!borrow(lock)) {
                 advance(lock);
             }
-            return true;
         });
     }
 

@@ -1,36 +1,45 @@
 package io.github.semanode.spring;
 
+import io.github.semanode.SemaException;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.sql.SQLTimeoutException;
 import java.sql.Statement;
 import java.time.Duration;
+import java.util.Arrays;
 import java.util.List;
 import org.jspecify.annotations.Nullable;
+import org.springframework.jdbc.datasource.DataSourceUtils;
 
 /** Runs each statement under a fenced lock in a transaction that has checked that lock's token. */
 final class FencedConnection extends JdbcProxy {
+    private final Object dataSource;
     private final Connection connection;
     /** Set from the first check until the transaction ends. Another thread can abort the connection. */
     private volatile @Nullable CheckedTransaction transaction;
 
-    FencedConnection(Connection connection) {
+    /** The pool's connection behind any lazy proxy, once it has been made read-only under a fenced lock. */
+    private @Nullable Connection routed;
+
+    FencedConnection(Object dataSource, Connection connection) {
         super(connection);
+        this.dataSource = dataSource;
         this.connection = connection;
     }
 
     @Override
     @Nullable
     Object intercept(String method, Object[] arguments, Work forward) throws Throwable {
-        return switch (method) {
+        return FencedDataSource.routeAsWriter(() -> switch (method) {
             case "commit" -> commit(forward);
             case "setAutoCommit" -> (boolean) arguments[0] ? commit(forward) : forward.call();
             case "rollback" -> arguments.length == 0 ? end(forward) : invalidate(forward);
-            case "setReadOnly" -> invalidate(forward);
+            case "setReadOnly" -> invalidate(() -> setReadOnly((boolean) arguments[0], forward));
             case "close", "abort" -> end(forward);
             case "createStatement", "prepareStatement", "prepareCall" ->
                 forward.call() instanceof Statement statement ? new FencedStatement(this, statement).proxy() : null;
             default -> forward.call();
-        };
+        });
     }
 
     /** Checks the tokens that the open transaction has not checked yet. It may then be idle as long as they are valid. */
@@ -39,6 +48,11 @@ final class FencedConnection extends JdbcProxy {
         for (HeldLock lock : locks) {
             transaction().check(lock, lock.atMost());
         }
+    }
+
+    /** Identifies the database without a query. One DataSource can route to several. */
+    Object database() throws SQLException {
+        return Arrays.asList(dataSource, connection.getMetaData().getURL());
     }
 
     boolean hasCheckedTransaction() {
@@ -97,6 +111,51 @@ final class FencedConnection extends JdbcProxy {
     private void restore(Statement statement, int fetchSize) throws SQLException {
         connection.setAutoCommit(true);
         statement.setFetchSize(fetchSize);
+    }
+
+    /**
+     * Under a fenced lock, it sets the flag behind Spring's lazy proxy, which would select a replica for it. A read-only
+     * transaction cannot run the check, so the database first gets the tokens that it lacks.
+     */
+    private @Nullable Object setReadOnly(boolean isReadOnly, Work forward) throws Throwable {
+        List<HeldLock> locks = CheckedTransaction.locksToCheck();
+        if (isReadOnly && !locks.isEmpty()) {
+            routed = DataSourceUtils.getTargetConnection(connection);
+            for (HeldLock lock : locks) {
+                if (!lock.databases().contains(database()) && !hasCheckedTransaction()) {
+                    storeToken(lock);
+                    lock.databases().add(database());
+                }
+            }
+        }
+        Connection target = routed;
+        if (target == null) {
+            return forward.call();
+        }
+        CheckedTransaction.runUnchecked(() -> target.setReadOnly(isReadOnly));
+        return null;
+    }
+
+    /**
+     * Commits a token, so that an earlier holder cannot write after the following read. It ignores a failure that would
+     * also stop a later write, because the program may only read this database.
+     */
+    private void storeToken(HeldLock lock) throws SQLException {
+        boolean autoCommit = connection.getAutoCommit();
+        connection.setAutoCommit(false);
+        try {
+            transaction().check(lock, Duration.ZERO);
+            connection.commit();
+        } catch (SQLException | SemaException e) {
+            rollBack(e);
+            if (CheckedTransaction.isContention(e)) {
+                // Spring ignores any other exception of setReadOnly.
+                throw new SQLTimeoutException("cannot store the token of a lock before a read: " + e.getMessage(), e);
+            }
+        } finally {
+            forgetTransaction();
+            connection.setAutoCommit(autoCommit);
+        }
     }
 
     private @Nullable Object commit(Work forward) throws Throwable {

@@ -4,12 +4,14 @@ import java.lang.reflect.Modifier;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Arrays;
+import java.util.Objects;
 import javax.sql.DataSource;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.aopalliance.intercept.MethodInvocation;
 import org.jspecify.annotations.Nullable;
 import org.springframework.aop.framework.Advised;
 import org.springframework.aop.framework.ProxyFactory;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
  * Makes a DataSource return a {@link FencedConnection}. It does so outside a locked method too, because the caller's
@@ -40,6 +42,23 @@ final class FencedDataSource implements MethodInterceptor {
         }
     }
 
+    /**
+     * Runs a call in which a router may select a pool. Under a fenced lock, it hides Spring's read-only flag, because a
+     * replica can lack the writes of the previous holder.
+     */
+    static @Nullable Object routeAsWriter(Work call) throws Throwable {
+        if (!TransactionSynchronizationManager.isCurrentTransactionReadOnly()
+                || Locks.fenced().isEmpty()) {
+            return call.call();
+        }
+        TransactionSynchronizationManager.setCurrentTransactionReadOnly(false);
+        try {
+            return call.call();
+        } finally {
+            TransactionSynchronizationManager.setCurrentTransactionReadOnly(true);
+        }
+    }
+
     private static boolean isExtensible(Class<?> type) {
         boolean hasVisibleConstructor = Arrays.stream(type.getDeclaredConstructors())
                 .anyMatch(constructor -> !Modifier.isPrivate(constructor.getModifiers()));
@@ -54,7 +73,8 @@ final class FencedDataSource implements MethodInterceptor {
         }
         // A pool recognizes only its own connections, as in Hikari's evictConnection.
         Arrays.setAll(arguments, i -> JdbcProxy.targetOf(arguments[i]));
-        Object result = call.proceed();
-        return result instanceof Connection connection ? new FencedConnection(connection).proxy() : result;
+        Object result = routeAsWriter(call::proceed);
+        Object source = Objects.requireNonNull(call.getThis());
+        return result instanceof Connection connection ? new FencedConnection(source, connection).proxy() : result;
     }
 }

@@ -5,6 +5,7 @@ import io.github.semanode.NamedLock;
 import io.github.semanode.SemaException;
 import io.micrometer.observation.Observation;
 import io.micrometer.observation.ObservationRegistry;
+import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
@@ -48,7 +49,7 @@ final class LockInterceptor implements MethodInterceptor {
         NamedLock lock = method.lock(methods.sema(), names);
         try (Hold hold = observation("sema.lock.wait", method).observe(() -> acquire(lock))) {
             List<HeldLock> locks = new ArrayList<>(reentered);
-            locks.add(new HeldLock(hold, names, method.atMost()));
+            locks.add(new HeldLock(hold, names, method.atMost(), new ArrayDeque<>()));
             Object result = proceed(call, method, locks);
             hold.markDone(); // an exception would make the caller repeat the work, or roll back its record
             return result;

@@ -7,7 +7,7 @@ import java.lang.annotation.RetentionPolicy;
 import java.lang.annotation.Target;
 
 /**
- * Runs a bean's method under an exclusive lock, and fences every write to the database on the method's thread.
+ * Runs a bean's method under an exclusive lock, and fences what its thread writes through a DataSource bean.
  *
  * <pre>{@code
  * @Locked("account/#{#id}")
@@ -18,7 +18,8 @@ import java.lang.annotation.Target;
  * <p>The annotation puts no transaction around the method. It stores the lock's token in the table {@code sema_fence}
  * before the method runs, and checks it at the start of each writing transaction and with each statement outside a
  * transaction. If a later holder has stored its token, the check throws a {@link
- * io.github.semanode.StaleTokenException}.
+ * io.github.semanode.StaleTokenException}. A read-only transaction is not checked, but a router selects its pool as for
+ * a writing one, so that it does not read from a replica.
  *
  * <p>The lock is released after the method's own transaction, or when the caller's writing transaction ends. A loss
  * neither interrupts the method nor fails it after it has returned, so long work should call {@code
@@ -36,7 +37,8 @@ public @interface Locked {
      * Templates for the lock's names, such as {@code "${app.prefix}account/#{#id}"}. Several names form one multi-lock.
      *
      * <p>Each SpEL expression must yield a string that is not empty, an integer, a UUID, a {@code LocalDate}, a {@code
-     * YearMonth} or an enum. Otherwise, the call throws an {@link IllegalArgumentException} before it takes the lock.
+     * YearMonth} or an enum. A collection of such keys yields one name for each. With any other value, or without a
+     * name, the call throws an {@link IllegalArgumentException} before it takes the lock.
      */
     String[] value();
 
