@@ -3,14 +3,20 @@ package example;
 import io.github.semanode.Sema;
 import io.github.semanode.StaleTokenException;
 import io.github.semanode.spring.Locks;
+import jakarta.persistence.ElementCollection;
 import jakarta.persistence.Entity;
+import jakarta.persistence.EntityManager;
 import jakarta.persistence.Id;
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
+import org.springframework.context.ApplicationContext;
 import org.springframework.data.jpa.repository.JpaRepository;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.transaction.support.TransactionTemplate;
 
-/** Runs the class Accounts of the Spring guide. In its last call, a later holder deposits during the slow call. */
+/** Runs the examples of the Spring guide. In the last payInterest, a later holder deposits during the slow call. */
 @SpringBootApplication
 public class Application {
     public static void main(String[] args) {
@@ -29,9 +35,24 @@ public class Application {
             } catch (StaleTokenException e) {
                 Account account =
                         context.getBean(AccountRepository.class).findById(7L).orElseThrow();
-                System.out.println("rejected, balance " + account.balance);
+                System.out.print("rejected, balance " + account.balance);
             }
+            System.out.printf(
+                    "; tags %s alone, %s after another writer%n", addTags(context, 1, 0), addTags(context, 2, 1));
         }
+    }
+
+    /** Runs the guide's example of loaded entities after the customer's visits have been set, and returns the stored tags. */
+    private static List<String> addTags(ApplicationContext context, long id, long visits) {
+        JdbcTemplate jdbc = context.getBean(JdbcTemplate.class);
+        context.getBean(TransactionTemplate.class).executeWithoutResult(_ -> {
+            Customer customer = context.getBean(EntityManager.class).find(Customer.class, id);
+            Runnable otherWriter = () -> jdbc.update("UPDATE customer SET visits = ? WHERE id = ?", visits, id);
+            CompletableFuture.runAsync(otherWriter, Thread::startVirtualThread).join();
+            Tags.add(context.getBean(Accounts.class), customer);
+        });
+        return jdbc.queryForList(
+                "SELECT tags FROM customer_tags WHERE customer_id = ? ORDER BY tags", String.class, id);
     }
 }
 
@@ -41,6 +62,17 @@ class Account {
     long id;
 
     long balance;
+}
+
+@Entity
+class Customer {
+    @Id
+    long id;
+
+    long visits;
+
+    @ElementCollection
+    List<String> tags;
 }
 
 interface AccountRepository extends JpaRepository<Account, Long> {}
