@@ -29,6 +29,7 @@
     <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC</argLine>
   </properties>
 
+  <!-- Libraries without a version use that of Spring Boot, as applications do. Its Jackson and Flyway are not the latest. -->
   <dependencyManagement>
     <dependencies>
       <dependency>
