@@ -9,6 +9,7 @@ import jakarta.persistence.EntityManager;
 import jakarta.persistence.Id;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import org.hibernate.Hibernate;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.context.ApplicationContext;
@@ -47,6 +48,7 @@ public class Application {
         JdbcTemplate jdbc = context.getBean(JdbcTemplate.class);
         context.getBean(TransactionTemplate.class).executeWithoutResult(_ -> {
             Customer customer = context.getBean(EntityManager.class).find(Customer.class, id);
+            Hibernate.initialize(customer.tags); // an unloaded collection would throw an exception instead
             Runnable otherWriter = () -> jdbc.update("UPDATE customer SET visits = ? WHERE id = ?", visits, id);
             CompletableFuture.runAsync(otherWriter, Thread::startVirtualThread).join();
             Tags.add(context.getBean(Accounts.class), customer);

@@ -87,7 +87,7 @@ final class JpaFenceRefreshTest extends RealNodeFixture {
         List<Card> cards = new ArrayList<>();
 
         /** Gives each note a property that has no field. */
-        @OneToMany(cascade = CascadeType.ALL)
+        @OneToMany
         @JoinColumn(name = "board_id", nullable = false)
         Set<Note> notes = new HashSet<>();
 
@@ -308,7 +308,9 @@ final class JpaFenceRefreshTest extends RealNodeFixture {
         Card card = new Card();
         card.board = board;
         board.cards.add(card);
-        board.notes.add(new Note());
+        Note note = new Note();
+        board.notes.add(note);
+        session.persist(note);
         session.flush();
         List<Object> parts = loadParts(board);
         List<Object> createdParts = loadParts(created);
