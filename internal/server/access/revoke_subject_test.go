@@ -79,6 +79,30 @@ func TestRejectedFileRevokesDeletedSubjects(t *testing.T) {
 	}
 }
 
+// One service account often has the same subject in two Kubernetes clusters.
+func TestRevocationDistinguishesIssuersOfOneSubject(t *testing.T) {
+	const (
+		staging     = "  - {name: staging, url: b, audience: sema, keys: \"https://b.example\"}\n"
+		stagingLine = "      - {issuer: staging, subject: \"ns:api\"}\n"
+		cloudLine   = "      - issuer: cloud\n        subject: ns:api\n"
+		file        = oneIssuer + staging + "identities:\n" + apiIdentity + stagingLine + webIdentity + subjectRules
+	)
+	for name, tc := range map[string]struct {
+		edits          []string
+		cloud, staging bool // whether the subject remains
+	}{
+		"an issuer":                         {[]string{staging, ""}, true, false},
+		"an issuer and the other's subject": {[]string{staging, "", cloudLine, ""}, false, false},
+		"an issuer, beside an empty value":  {[]string{staging, "", "audience: sema\n", "audience:\n"}, true, false},
+		"an issuer, beside a typo":          {[]string{staging, "", "- issuer: cloud", "- issuer: clod"}, true, false},
+	} {
+		p := access.AfterRejection(parse(t, file), strings.NewReplacer(tc.edits...).Replace(file))
+		if cloud, staging := p.HasSubject(issuerURL, "ns:api"), p.HasSubject("b", "ns:api"); cloud != tc.cloud || staging != tc.staging {
+			t.Errorf("after the deletion of %s, the subject remains: %v and %v, want %v and %v", name, cloud, staging, tc.cloud, tc.staging)
+		}
+	}
+}
+
 func TestTypoOrTruncationRevokesNoSubject(t *testing.T) {
 	testutil.Slow(t)
 	for _, text := range []string{subjectFile, subjectIdentities + subjectRules + oneIssuer, subjectRules + oneIssuer + subjectIdentities} {
