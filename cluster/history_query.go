@@ -90,7 +90,8 @@ func (q historyQuery[Result]) run(ctx context.Context, b backend, req wire.Histo
 	}
 	for i, other := range others {
 		for j, g := range q.gaps(result) {
-			if !slices.ContainsFunc(q.gaps(other), func(o sema.HistoryGap) bool { return !o.From.After(g.To) && !g.From.After(o.To) }) {
+			overlaps := func(o sema.HistoryGap) bool { return !o.From.After(g.To) && !g.From.After(o.To) }
+			if !isSummarized(g) && !slices.ContainsFunc(q.gaps(other), overlaps) {
 				q.gaps(result)[j].RecordedBy = ids[i]
 			}
 		}
