@@ -101,7 +101,8 @@ func TestDiffEventsInfersEventsFromStates(t *testing.T) {
 }
 
 func TestWatchJSONOfWaiterIsStable(t *testing.T) {
-	waiter := sema.Ticket{Position: 1, Owner: "ann", Since: granted, Terms: sema.Terms{Permits: 4, Weight: 2}}
+	waiter := sema.Ticket{Position: 1, Owner: "ann", Since: granted, Terms: sema.Terms{Permits: 4, Weight: 2},
+		Also: sema.NewParts(sema.Part{Name: "b"})}
 	var b strings.Builder
 	change := sema.Change{Semaphores: []sema.Semaphore{{Name: "a", Line: []sema.Ticket{waiter}, Waiting: 1}}}
 	must(t, changePrinter(output.Printer{W: &b, JSON: true})(change))
