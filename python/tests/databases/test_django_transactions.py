@@ -408,7 +408,7 @@ def test_connection_gets_its_methods_back(client: Client) -> None:
         with atomic():
             run_block(client.lock("a"))
         assert connection.commit is commit and commit.call_count == 1
-    assert not vars(connection).keys() & {"commit", "rollback", "close", "savepoint", "savepoint_rollback"}
+    assert not vars(connection).keys() & {"commit", "rollback", "close", "savepoint", "savepoint_commit", "savepoint_rollback"}
     with atomic():
         run_block(client.lock("a"))
     assert is_free(client)
@@ -663,6 +663,16 @@ def test_explicit_savepoint_undoes_only_later_checks(client: Client, earlier_che
         with pytest.raises(SelfDeadlock):
             run_block(client.lock("a", also=["b"]))
         run_block(client.lock("earlier", also=["c"]))
+
+
+def test_released_savepoints_are_forgotten(client: Client) -> None:
+    with atomic():
+        run_fenced(client.lock("a"))
+        with atomic():
+            pass
+        with suppress(KeyError), atomic():
+            raise KeyError
+        assert not vars(connections["default"])["_semanode_transaction"]._checks_before
 
 
 def test_check_of_an_earlier_transaction_does_not_let_a_lock_give_way(client: Client) -> None:
