@@ -3,6 +3,7 @@ package browsertest_test
 import (
 	"fmt"
 	"net/http"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -63,6 +64,30 @@ func TestOutcomeIsReportedAfterDialogIsClosed(t *testing.T) {
 			p.until(`!outcomes.innerText`)
 		})
 	}
+}
+
+func TestFailedRetryKeepsUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	var tries atomic.Int32
+	s := incident()
+	s.semaphores = cannedLocks(cannedHolder("alice", time.Hour), "a")
+	s.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+		switch {
+		case r.Method != http.MethodPost:
+			return false
+		case tries.Add(1) == 1:
+			http.Error(w, `{"error": {"code": "OUTCOME_UNKNOWN", "message": "timeout"}}`, http.StatusGatewayTimeout)
+		default:
+			deny(w)
+		}
+		return true
+	}
+	p := open(t, s.serve(t)+"?open=a")
+	p.press(details("a") + " .danger")
+	p.press("#release-confirm")
+	p.shows("#release-confirm", "Try again")
+	p.press("#release-confirm")
+	p.shows("#outcomes", "Unknown: forced release", "An earlier try may have taken effect", "You do not have permission")
 }
 
 func TestSuccessNamesNextHolder(t *testing.T) {

@@ -17,7 +17,13 @@ export function createReport(action, name, owner) {
     item.remove();
     byID('main').focus({ preventScroll: true });
   });
+  let mayHaveSucceeded = false;
   return (outcome, text) => {
+    mayHaveSucceeded ||= outcome === 'Unknown';
+    if (outcome === 'Failed' && mayHaveSucceeded) {
+      outcome = 'Unknown';
+      text = `An earlier try may have taken effect. ${text}`;
+    }
     if (outcome === 'Requested') { // only the user dismisses a failure or an unknown outcome
       for (const done of list.querySelectorAll('.done')) {
         done.remove();

@@ -305,7 +305,8 @@ export class Semaphores {
     }
     if (!poll.canceled) {
       this.#deadlines.retain(this.held);
-      this.#nextPoll = performance.now() + (this.followed ? 0 : poll.rest); // a rest would leave renewals unchecked
+      const isCheap = this.followed && this.text === ''; // a search can scan many names
+      this.#nextPoll = performance.now() + (isCheap ? 0 : poll.rest); // a rest leaves renewals unchecked
       recordPoll(began);
       this.#changed();
     }
