@@ -408,7 +408,14 @@ def test_connection_gets_its_methods_back(client: Client) -> None:
         with atomic():
             run_block(client.lock("a"))
         assert connection.commit is commit and commit.call_count == 1
-    assert not vars(connection).keys() & {"commit", "rollback", "close", "savepoint", "savepoint_commit", "savepoint_rollback"}
+    assert not vars(connection).keys() & {
+        "commit",
+        "rollback",
+        "close",
+        "savepoint",
+        "savepoint_commit",
+        "savepoint_rollback",
+    }
     with atomic():
         run_block(client.lock("a"))
     assert is_free(client)
