@@ -30,11 +30,11 @@ public final class JpaFence {
      * Fences the entity manager's transaction as {@link Fence#advance} does, and throws the same unchecked exceptions.
      * Call it first in the transaction. It never flushes, and a failed check marks the transaction for rollback.
      *
-     * <p>It refreshes each loaded entity whose rows have changed, which include those of its loaded collections and
-     * their members. Read an entity's fields again afterwards, because a refresh replaces collections and embedded
-     * objects. It cannot refresh a detached entity, so do not merge one that was loaded without the lock. From then on,
-     * the entity manager does not read the second-level cache or the query cache, unless a query sets its own cache
-     * mode.
+     * <p>It refreshes each loaded entity whose rows have changed, which include those of its loaded collections, of
+     * their members, and of the entities to which it cascades a refresh. Read an entity's fields again afterwards,
+     * because a refresh replaces collections and embedded objects. It cannot refresh a detached entity, so do not merge
+     * one that was loaded without the lock. From then on, the entity manager does not read the second-level cache or
+     * the query cache, unless a query sets its own cache mode.
      *
      * <p>A further call with the same hold in the same transaction checks only the token, and keeps pending changes.
      *

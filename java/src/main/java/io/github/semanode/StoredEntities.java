@@ -1,32 +1,43 @@
 package io.github.semanode;
 
 import static java.util.stream.Collectors.groupingBy;
+import static org.hibernate.bytecode.enhance.spi.LazyPropertyInitializer.UNFETCHED_PROPERTY;
 
+import java.util.ArrayList;
 import java.util.Collection;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Set;
-import java.util.TreeSet;
+import java.util.function.IntFunction;
+import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.hibernate.CacheMode;
 import org.hibernate.Filter;
 import org.hibernate.Hibernate;
 import org.hibernate.Session;
 import org.hibernate.collection.spi.PersistentCollection;
+import org.hibernate.engine.spi.CascadeStyle;
+import org.hibernate.engine.spi.CascadingActions;
 import org.hibernate.engine.spi.PersistenceContext;
 import org.hibernate.engine.spi.SessionImplementor;
 import org.hibernate.internal.FilterImpl;
 import org.hibernate.jpa.HibernateHints;
 import org.hibernate.persister.collection.CollectionPersister;
+import org.hibernate.persister.entity.EntityPersister;
+import org.hibernate.type.ComponentType;
+import org.hibernate.type.Type;
+import org.jspecify.annotations.Nullable;
 
 /** Compares a session's entities with copies, which a second session loads in batches on the same connection. */
 final class StoredEntities {
-    /** The entities whose rows have changed, including those of their loaded collections and of the members. */
+    /** The entities whose rows have changed, including those of their loaded collections, the members and cascades. */
     final Set<Object> stale = Collections.newSetFromMap(new IdentityHashMap<>());
-    /** The names of the loaded collections whose members are not those that an enabled filter selects. */
-    final Set<String> misfiltered = new TreeSet<>();
+    /** The collections that were loaded at the time of the comparison. */
+    final Set<PersistentCollection<?>> collections = Collections.newSetFromMap(new IdentityHashMap<>());
+    /** Those of them whose members are not those that an enabled filter selects. */
+    final List<PersistentCollection<?>> misfiltered = new ArrayList<>();
 
     private final SessionImplementor session;
     private final PersistenceContext context;
@@ -42,6 +53,7 @@ final class StoredEntities {
             compareCollections((SessionImplementor) reader);
             reader.clear(); // the first session keeps a reference to the second
         }
+        addOwners();
     }
 
     private void copyFilters(SessionImplementor reader) {
@@ -80,6 +92,7 @@ final class StoredEntities {
     private void compareCollections(SessionImplementor reader) {
         var loaded = new HashMap<>(context.getCollectionsByKey());
         loaded.values().removeIf(collection -> !collection.wasInitialized());
+        collections.addAll(loaded.values());
         PersistenceContext copies = reader.getPersistenceContext();
         copies.getCollectionsByKey().forEach((key, copy) -> {
             if (!loaded.containsKey(key)) { // it could be large
@@ -93,26 +106,52 @@ final class StoredEntities {
             if (copy == null || !state.equals(new EntityState(reader).of(persister, copy))) {
                 stale.add(collection.getOwner());
                 if (persister.isAffectedByEnabledFilters(session)) {
-                    misfiltered.add(persister.getRole());
+                    misfiltered.add(collection);
                 }
             }
         });
-        // A collection's order, or what its owner computes in @PostLoad, can depend on a member's fields.
+    }
+
+    /** A collection's order, or what an owner computes in {@code @PostLoad}, can depend on another entity's fields. */
+    private void addOwners() {
         int known = 0;
         while (stale.size() > known) {
             known = stale.size();
-            loaded.values().stream().filter(this::hasStaleMember).forEach(members -> stale.add(members.getOwner()));
+            collections.stream().filter(this::hasStaleMember).forEach(members -> stale.add(members.getOwner()));
+            for (var managed : context.reentrantSafeEntityEntries()) {
+                EntityPersister persister = managed.getValue().getPersister();
+                CascadeStyle[] cascades = persister.getPropertyCascadeStyles();
+                if (hasStaleTarget(
+                        persister.getPropertyTypes(), persister.getValues(managed.getKey()), i -> cascades[i])) {
+                    stale.add(managed.getKey());
+                }
+            }
         }
+    }
+
+    private boolean hasStaleTarget(Type[] types, Object[] values, IntFunction<CascadeStyle> cascades) {
+        return IntStream.range(0, types.length)
+                .filter(i ->
+                        cascades.apply(i).doCascade(CascadingActions.REFRESH) && !UNFETCHED_PROPERTY.equals(values[i]))
+                .anyMatch(i -> types[i] instanceof ComponentType embedded
+                        ? hasStaleTarget(
+                                embedded.getSubtypes(),
+                                embedded.getPropertyValues(values[i]),
+                                embedded::getCascadeStyle)
+                        : isStale(values[i]));
     }
 
     private boolean hasStaleMember(PersistentCollection<?> collection) {
         for (var entries = collection.entries(persisterOf(collection)); entries.hasNext(); ) {
-            Object member = collection.getElement(entries.next());
-            if (Hibernate.isInitialized(member) && stale.contains(Hibernate.unproxy(member))) {
+            if (isStale(collection.getElement(entries.next()))) {
                 return true;
             }
         }
         return false;
+    }
+
+    private boolean isStale(@Nullable Object value) {
+        return Hibernate.isInitialized(value) && stale.contains(Hibernate.unproxy(value));
     }
 
     private CollectionPersister persisterOf(PersistentCollection<?> collection) {

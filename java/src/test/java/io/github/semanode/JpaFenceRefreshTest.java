@@ -16,6 +16,7 @@ import jakarta.persistence.JoinColumn;
 import jakarta.persistence.ManyToOne;
 import jakarta.persistence.MapKeyColumn;
 import jakarta.persistence.OneToMany;
+import jakarta.persistence.OneToOne;
 import jakarta.persistence.OrderBy;
 import jakarta.persistence.OrderColumn;
 import jakarta.persistence.PostLoad;
@@ -28,6 +29,7 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.Callable;
 import java.util.function.Function;
 import java.util.stream.Stream;
 import org.hibernate.Hibernate;
@@ -51,6 +53,7 @@ import org.junit.jupiter.params.ParameterizedClass;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.MethodSource;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Which entities the check refreshes, and which it leaves alone. */
 @Tag("databases")
@@ -108,10 +111,44 @@ final class JpaFenceRefreshTest extends RealNodeFixture {
         @Transient
         String loadedTitle;
 
+        /** Runs once, after the query of the next refresh. */
+        @Transient
+        Callable<?> concurrentWrite;
+
         @PostLoad
-        void rememberTitle() {
+        void afterLoad() throws Exception {
             loadedTitle = title;
+            if (concurrentWrite != null) {
+                concurrentWrite.call();
+                concurrentWrite = null;
+            }
         }
+    }
+
+    @Entity(name = "team")
+    static class Team {
+        @Id
+        long id;
+
+        @OneToOne(cascade = CascadeType.ALL)
+        Person leader;
+
+        @Embedded
+        Office office;
+
+        @Transient
+        long credit;
+
+        @PostLoad
+        void addCredits() {
+            credit = leader.getCredit() + office.clerk.getCredit();
+        }
+    }
+
+    @Embeddable
+    static class Office {
+        @ManyToOne(cascade = CascadeType.REFRESH)
+        Person clerk;
     }
 
     @Embeddable
@@ -199,7 +236,7 @@ final class JpaFenceRefreshTest extends RealNodeFixture {
 
     @BeforeEach
     void open() throws Exception {
-        for (String table : "card note phone board_steps board_limits board_events board person".split(" ", -1)) {
+        for (String table : "team card note phone board_steps board_limits board_events board person".split(" ", -1)) {
             database.execute("DELETE FROM " + table);
         }
         database.execute("INSERT INTO person (id, credit) VALUES (1, 0), (2, 50)");
@@ -258,6 +295,17 @@ final class JpaFenceRefreshTest extends RealNodeFixture {
 
         beginFenced();
         assertThat(change.read.apply(board)).isEqualTo(change.expected);
+    }
+
+    @ParameterizedTest
+    @ValueSource(ints = {1, 2})
+    void changedTargetOfACascadeRefreshesItsOwner(int person) throws SQLException {
+        database.execute("INSERT INTO team (id, leader_id, clerk_id) VALUES (1, 1, 2)");
+        Team team = session.find(Team.class, 1L);
+        database.execute("UPDATE person SET credit = credit + 7 WHERE id = " + person);
+
+        beginFenced();
+        assertThat(team.credit).isEqualTo(57);
     }
 
     @Test
@@ -421,9 +469,51 @@ final class JpaFenceRefreshTest extends RealNodeFixture {
         }
     }
 
+    @Test
+    void insertAfterARefreshIsNoDroppedFilter() throws SQLException {
+        try (SessionFactory fresh = createFactory("none");
+                Session filtered = fresh.openSession()) {
+            filtered.enableFilter("visible");
+            Board board = filtered.find(Board.class, 1L);
+            database.execute("UPDATE board SET title = 'new'");
+            board.concurrentWrite = JpaFenceRefreshTest::insertCard;
+
+            beginReadCommitted(filtered);
+            JpaFence.advance(filtered, hold);
+            assertThat(cardIds(board)).startsWith(1L, 2L).doesNotContain(3L);
+            filtered.getTransaction().commit();
+        }
+    }
+
+    @Test
+    void insertDuringAnotherEntitysRefreshReplacesNoCollection() throws SQLException {
+        refreshWithoutFilters();
+        database.execute("INSERT INTO board (id) VALUES (2)");
+        session.enableFilter("visible");
+        List<Object> parts = loadParts(board());
+        session.find(Board.class, 2L).concurrentWrite = JpaFenceRefreshTest::insertCard;
+        database.execute("UPDATE board SET title = 'new' WHERE id = 2");
+
+        beginReadCommitted(session);
+        JpaFence.advance(session, hold);
+        assertSameParts(board(), parts);
+    }
+
+    private static boolean insertCard() throws SQLException {
+        database.execute(INSERT_CARD + "(4, 4, false, 1)");
+        return true;
+    }
+
+    private static void beginReadCommitted(Session session) {
+        session.beginTransaction();
+        session.createNativeMutationQuery("SET TRANSACTION ISOLATION LEVEL READ COMMITTED")
+                .executeUpdate();
+    }
+
     private static SessionFactory createFactory(String schemaAction) {
         Configuration configuration = new Configuration();
-        List.of(Board.class, Card.class, Note.class, Person.class).forEach(configuration::addAnnotatedClass);
+        List.of(Board.class, Card.class, Note.class, Person.class, Team.class)
+                .forEach(configuration::addAnnotatedClass);
         configuration.getProperties().put("jakarta.persistence.nonJtaDataSource", database.dataSource());
         configuration.getProperties().put("hibernate.cache.region.factory_class", new MapCache());
         configuration.setProperty("hibernate.hbm2ddl.auto", schemaAction);
