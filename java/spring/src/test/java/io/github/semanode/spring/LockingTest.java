@@ -164,6 +164,9 @@ class LockingTest {
         assertThatThrownBy(() -> orders.all(List.of(List.of(1)), work)).hasMessageContaining("no stable text");
         assertThatThrownBy(() -> orders.all(IntStream.range(0, 33).boxed().toList(), work))
                 .hasMessageContaining("at most 32 names");
+        List<String> longKeys =
+                IntStream.range(0, 32).mapToObj(i -> "k".repeat(64) + i).toList();
+        assertThatThrownBy(() -> orders.all(longKeys, work)).hasMessageContaining("2048");
         assertThatThrownBy(() -> orders.concatenated(List.of(1))).hasMessageContaining("no stable text");
     }
 
