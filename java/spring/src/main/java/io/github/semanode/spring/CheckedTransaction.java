@@ -2,9 +2,12 @@ package io.github.semanode.spring;
 
 import io.github.semanode.Fence;
 import io.github.semanode.OldSnapshotException;
+import io.github.semanode.SemaException;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
+import java.sql.SQLTimeoutException;
+import java.sql.Statement;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -12,6 +15,7 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.CopyOnWriteArrayList;
+import org.jspecify.annotations.Nullable;
 
 /**
  * The token checks of one database transaction.
@@ -24,6 +28,23 @@ final class CheckedTransaction {
     @FunctionalInterface
     interface Action<X extends Exception> {
         void run() throws X;
+    }
+
+    /** Limits each statement of a connection to one second, the shortest timeout of JDBC. */
+    private static final class ShortTimeout extends JdbcProxy {
+        ShortTimeout(Connection connection) {
+            super(connection);
+        }
+
+        @Override
+        @Nullable
+        Object intercept(String method, Object[] arguments, Work forward) throws Throwable {
+            Object result = forward.call();
+            if (result instanceof Statement statement) {
+                statement.setQueryTimeout(1);
+            }
+            return result;
+        }
     }
 
     /** PostgreSQL's states for lock_timeout and statement_timeout. */
@@ -67,6 +88,26 @@ final class CheckedTransaction {
         return transaction;
     }
 
+    /**
+     * Commits a token before a read. It waits only briefly if the row may be locked by a later holder, or by this thread
+     * through another address. After a failure, the caller must roll back.
+     */
+    static void commitToken(Connection connection, HeldLock lock) throws SQLException {
+        boolean mayWait = lock.hold().isHeld() && OPEN.get().stream().noneMatch(own -> lock.hasAnyOf(own.lockedRows));
+        var transaction =
+                new CheckedTransaction(mayWait ? connection : (Connection) new ShortTimeout(connection).proxy());
+        List<String> database = transaction.database();
+        try {
+            transaction.check(lock, Duration.ZERO);
+            connection.commit();
+        } catch (SQLException | SemaException e) {
+            if (isContention(e)) {
+                lock.readWithoutToken().add(database);
+            }
+            throw e;
+        }
+    }
+
     /** Returns the locks whose tokens must be checked before the thread's next statement. */
     static List<HeldLock> locksToCheck() {
         return CHECKING.isBound() ? List.of() : Locks.fenced();
@@ -86,11 +127,12 @@ final class CheckedTransaction {
     }
 
     /** Reports whether another transaction may have caused the failure of a check, so that a later one can pass. */
-    static boolean isContention(Exception failure) {
+    private static boolean isContention(Exception failure) {
         if (!(failure instanceof SQLException e)) {
             return failure instanceof OldSnapshotException;
         }
         return isRollback(e)
+                || e instanceof SQLTimeoutException
                 || POSTGRES_TIMEOUTS.contains(String.valueOf(e.getSQLState()))
                 || e.getErrorCode() == MYSQL_LOCK_WAIT_TIMEOUT;
     }
@@ -141,9 +183,23 @@ final class CheckedTransaction {
     private void checkOrBorrow(HeldLock lock) throws SQLException {
         runUnchecked(() -> {
             if (!borrow(lock)) {
+                rejectAfterUnprotectedRead(lock);
                 advance(lock);
             }
         });
+    }
+
+    /**
+     * An earlier holder may have committed since that read. If the database has the token by now, the row was locked by
+     * this thread, or by a later holder, for which the check itself fails.
+     */
+    private void rejectAfterUnprotectedRead(HeldLock lock) throws SQLException {
+        var databases = lock.readWithoutToken();
+        if (!databases.isEmpty() && databases.contains(database()) && !lock.isStoredIn(connection)) {
+            throw new SQLException("the method has read this database without the token of lock \""
+                    + lock.hold().name()
+                    + "\", because another transaction had its row in sema_fence: call the method again");
+        }
     }
 
     /** Reports whether another transaction of the thread has the lock's rows, and has passed the check again. */

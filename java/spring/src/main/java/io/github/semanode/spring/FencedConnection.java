@@ -3,17 +3,15 @@ package io.github.semanode.spring;
 import io.github.semanode.SemaException;
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.sql.SQLTimeoutException;
 import java.sql.Statement;
 import java.time.Duration;
-import java.util.Arrays;
 import java.util.List;
 import org.jspecify.annotations.Nullable;
+import org.springframework.jdbc.datasource.ConnectionProxy;
 import org.springframework.jdbc.datasource.DataSourceUtils;
 
 /** Runs each statement under a fenced lock in a transaction that has checked that lock's token. */
 final class FencedConnection extends JdbcProxy {
-    private final Object dataSource;
     private final Connection connection;
     /** Set from the first check until the transaction ends. Another thread can abort the connection. */
     private volatile @Nullable CheckedTransaction transaction;
@@ -21,9 +19,10 @@ final class FencedConnection extends JdbcProxy {
     /** The pool's connection behind any lazy proxy, once it has been made read-only under a fenced lock. */
     private @Nullable Connection routed;
 
-    FencedConnection(Object dataSource, Connection connection) {
+    private boolean isReadOnlyPending;
+
+    FencedConnection(Connection connection) {
         super(connection);
-        this.dataSource = dataSource;
         this.connection = connection;
     }
 
@@ -35,9 +34,13 @@ final class FencedConnection extends JdbcProxy {
             case "setAutoCommit" -> (boolean) arguments[0] ? commit(forward) : forward.call();
             case "rollback" -> arguments.length == 0 ? end(forward) : invalidate(forward);
             case "setReadOnly" -> invalidate(() -> setReadOnly((boolean) arguments[0], forward));
+            case "isReadOnly" -> isReadOnlyPending || connection.isReadOnly();
             case "close", "abort" -> end(forward);
-            case "createStatement", "prepareStatement", "prepareCall" ->
-                forward.call() instanceof Statement statement ? new FencedStatement(this, statement).proxy() : null;
+            case "createStatement", "prepareStatement", "prepareCall", "setSavepoint" -> {
+                applyReadOnly();
+                Object result = forward.call();
+                yield result instanceof Statement statement ? new FencedStatement(this, statement).proxy() : result;
+            }
             default -> forward.call();
         });
     }
@@ -48,11 +51,6 @@ final class FencedConnection extends JdbcProxy {
         for (HeldLock lock : locks) {
             transaction().check(lock, lock.atMost());
         }
-    }
-
-    /** Identifies the database without a query. One DataSource can route to several. */
-    Object database() throws SQLException {
-        return Arrays.asList(dataSource, connection.getMetaData().getURL());
     }
 
     boolean hasCheckedTransaction() {
@@ -113,47 +111,59 @@ final class FencedConnection extends JdbcProxy {
         statement.setFetchSize(fetchSize);
     }
 
-    /**
-     * Under a fenced lock, it sets the flag behind Spring's lazy proxy, which would select a replica for it. A read-only
-     * transaction cannot run the check, so the database first gets the tokens that it lacks.
-     */
+    /** A lazy proxy must not connect before its first statement, because the program can still set a routing key. */
     private @Nullable Object setReadOnly(boolean isReadOnly, Work forward) throws Throwable {
-        List<HeldLock> locks = CheckedTransaction.locksToCheck();
-        if (isReadOnly && !locks.isEmpty()) {
-            routed = DataSourceUtils.getTargetConnection(connection);
-            for (HeldLock lock : locks) {
-                if (!lock.databases().contains(database()) && !hasCheckedTransaction()) {
-                    storeToken(lock);
-                    lock.databases().add(database());
-                }
-            }
-        }
+        isReadOnlyPending = isReadOnly && !CheckedTransaction.locksToCheck().isEmpty();
         Connection target = routed;
-        if (target == null) {
-            return forward.call();
+        if (isReadOnlyPending) {
+            if (!(connection instanceof ConnectionProxy)) {
+                applyReadOnly();
+            }
+        } else if (target != null) {
+            CheckedTransaction.runUnchecked(() -> target.setReadOnly(isReadOnly));
+        } else {
+            forward.call();
         }
-        CheckedTransaction.runUnchecked(() -> target.setReadOnly(isReadOnly));
         return null;
     }
 
     /**
-     * Commits a token, so that an earlier holder cannot write after the following read. It ignores a failure that would
-     * also stop a later write, because the program may only read this database.
+     * Sets a pending flag behind Spring's lazy proxy, which would select a replica for it. A read-only transaction
+     * cannot run the check, so the database first gets the tokens that it lacks.
+     */
+    private void applyReadOnly() throws SQLException {
+        if (!isReadOnlyPending) {
+            return;
+        }
+        connection.getMetaData(); // connects, because getTargetConnection cannot throw an SQLException
+        Connection target = DataSourceUtils.getTargetConnection(connection);
+        routed = target;
+        isReadOnlyPending = false;
+        if (!hasCheckedTransaction()) {
+            for (HeldLock lock : CheckedTransaction.locksToCheck()) {
+                CheckedTransaction.runUnchecked(() -> storeToken(lock));
+            }
+        }
+        CheckedTransaction.runUnchecked(() -> target.setReadOnly(true));
+    }
+
+    /**
+     * Commits a token, so that an earlier holder cannot write after the following read. It ignores a failure, because
+     * the program may only read this database.
      */
     private void storeToken(HeldLock lock) throws SQLException {
         boolean autoCommit = connection.getAutoCommit();
-        connection.setAutoCommit(false);
         try {
-            transaction().check(lock, Duration.ZERO);
-            connection.commit();
+            connection.setAutoCommit(true); // the query must not take the snapshot of the check
+            if (!lock.isStoredIn(connection)) {
+                connection.setAutoCommit(false);
+                CheckedTransaction.commitToken(connection, lock);
+            }
         } catch (SQLException | SemaException e) {
-            rollBack(e);
-            if (CheckedTransaction.isContention(e)) {
-                // Spring ignores any other exception of setReadOnly.
-                throw new SQLTimeoutException("cannot store the token of a lock before a read: " + e.getMessage(), e);
+            if (!connection.getAutoCommit()) {
+                rollBack(e);
             }
         } finally {
-            forgetTransaction();
             connection.setAutoCommit(autoCommit);
         }
     }

@@ -4,7 +4,6 @@ import java.lang.reflect.Modifier;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Arrays;
-import java.util.Objects;
 import javax.sql.DataSource;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.aopalliance.intercept.MethodInvocation;
@@ -74,7 +73,6 @@ final class FencedDataSource implements MethodInterceptor {
         // A pool recognizes only its own connections, as in Hikari's evictConnection.
         Arrays.setAll(arguments, i -> JdbcProxy.targetOf(arguments[i]));
         Object result = routeAsWriter(call::proceed);
-        Object source = Objects.requireNonNull(call.getThis());
-        return result instanceof Connection connection ? new FencedConnection(source, connection).proxy() : result;
+        return result instanceof Connection connection ? new FencedConnection(connection).proxy() : result;
     }
 }

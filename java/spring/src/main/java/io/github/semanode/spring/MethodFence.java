@@ -63,9 +63,6 @@ final class MethodFence {
                     + " transaction: call the method outside it, use REQUIRES_NEW, or set fence = false");
         }
         fence.enter(transaction, locks);
-        for (HeldLock lock : locks) {
-            fence.use(connection -> lock.databases().add(connection.database()));
-        }
     }
 
     private static boolean listensAfterCompletion(Method method) {

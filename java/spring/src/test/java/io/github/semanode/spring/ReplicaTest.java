@@ -5,6 +5,8 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.zaxxer.hikari.HikariDataSource;
 import java.io.IOException;
+import java.sql.Connection;
+import java.sql.Savepoint;
 import java.util.List;
 import java.util.Map;
 import java.util.function.Supplier;
@@ -25,6 +27,7 @@ import org.springframework.beans.factory.annotation.Value;
 import org.springframework.boot.jdbc.autoconfigure.DataSourceProperties;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Primary;
+import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
@@ -160,11 +163,18 @@ class ReplicaTest {
     }
 
     @Test
+    void savepointBeforeTheFirstStatementStaysValid() {
+        app.methods.reading(1, () -> {
+            Connection connection = DataSourceUtils.getConnection(app.dataSource());
+            Savepoint savepoint = connection.setSavepoint();
+            assertThat(balance()).isZero();
+            connection.rollback(savepoint);
+        });
+    }
+
+    @Test
     void readOnlyTransactionIsNotChecked() {
         app.methods.around(1, () -> {
-            app.database.direct.update("DELETE FROM sema_fence");
-            assertThat(readOnly(Propagation.REQUIRED, ReplicaTest::balance)).isZero();
-            assertThat(app.database.storedToken()).isZero();
             app.database.overtake(1);
             assertThat(readOnly(Propagation.REQUIRED, ReplicaTest::balance)).isZero();
         });

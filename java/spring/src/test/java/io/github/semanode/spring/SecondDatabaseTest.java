@@ -9,6 +9,8 @@ import io.github.semanode.StaleTokenException;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
@@ -17,9 +19,11 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
+import org.springframework.jdbc.datasource.DriverManagerDataSource;
+import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 import org.springframework.jdbc.support.JdbcTransactionManager;
-import org.springframework.transaction.CannotCreateTransactionException;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionTemplate;
 
@@ -56,9 +60,11 @@ class SecondDatabaseTest {
                         fenced,
                         () -> assertThat(second.storedToken())
                                 .isEqualTo(Locks.current().token()));
-                second.direct.update("DELETE FROM sema_fence");
+                String rowVersion = isMysql() ? "SELECT version FROM sema_fence" : "SELECT xmin::text FROM sema_fence";
+                String version = second.direct.queryForObject(rowVersion, String.class);
                 read();
-                assertThat(second.storedToken()).isZero();
+                assertThat(second.direct.queryForObject(rowVersion, String.class))
+                        .isEqualTo(version);
             });
         }
     }
@@ -78,6 +84,43 @@ class SecondDatabaseTest {
             router.setTargetDataSource(pool);
             readOnly(fencedRouter, () -> assertThat(second.storedToken()).isPositive());
         });
+    }
+
+    @Test
+    void everySchemaBehindOneUrlGetsTheToken() {
+        String schema = "tenant_" + UUID.randomUUID().toString().replace("-", "");
+        second.direct.execute("CREATE SCHEMA " + schema);
+        try (HikariDataSource tenant = poolOfSchema(schema)) {
+            JdbcTemplate direct = new JdbcTemplate(tenant);
+            direct.execute(isMysql() ? Fence.MYSQL_SCHEMA : Fence.POSTGRES_SCHEMA);
+            DelegatingDataSource router = new DelegatingDataSource(pool);
+            DataSource fencedRouter = (DataSource) FencedDataSource.wrap(router);
+            app.methods.around(1, () -> {
+                readOnly(fencedRouter, () -> {});
+                router.setTargetDataSource(tenant);
+                readOnly(fencedRouter, () -> {});
+            });
+            assertThat(direct.queryForList("SELECT token FROM sema_fence")).hasSize(1);
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void lazyRouterSelectsItsPoolAtTheFirstStatement(boolean hasDefault) {
+        DelegatingDataSource router = new DelegatingDataSource();
+        router.setTargetDataSource(hasDefault ? app.database.direct.getDataSource() : null);
+        DataSource lazy = lazy(router);
+        JdbcTemplate routed = new JdbcTemplate(lazy);
+        app.methods.around(
+                1,
+                () -> readOnly(lazy, () -> {
+                    assertThat(DataSourceUtils.getConnection(lazy).isReadOnly()).isTrue();
+                    router.setTargetDataSource(pool);
+                    assertThat(routed.queryForList("SELECT * FROM item")).isEmpty();
+                    assertThat(second.storedToken()).isEqualTo(Locks.current().token());
+                    assertThatThrownBy(() -> routed.update(WRITE)).hasStackTraceContaining("read-only");
+                }));
+        jdbc.update(WRITE);
     }
 
     @Test
@@ -129,21 +172,65 @@ class SecondDatabaseTest {
         assertThat(second.direct.queryForList("SELECT * FROM item")).hasSize(1);
     }
 
-    /** The earlier holder could otherwise commit after the read, and the later check would still pass. */
-    @Test
-    void readFailsIfAnEarlierHolderKeepsItsRow() throws SQLException {
-        boolean isMysql = second.server == Database.Server.MYSQL;
-        pool.setConnectionInitSql(isMysql ? "SET innodb_lock_wait_timeout = 1" : "SET lock_timeout = 1");
-        try (Connection earlier = second.direct.getDataSource().getConnection();
-                Statement statement = earlier.createStatement()) {
-            earlier.setAutoCommit(false);
-            statement.execute("INSERT INTO sema_fence (resource, token) VALUES ('account/1', 1)");
-            app.methods.around(1, () -> {
-                assertThatThrownBy(this::read).isInstanceOf(CannotCreateTransactionException.class);
-                earlier.rollback();
+    /** Without the earlier read, only the outer transaction has the token. */
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void readThroughAnotherAddressDoesNotWaitForAnOuterTransaction(boolean hasReadBefore) {
+        String url = second.url.replace("127.0.0.1", "localhost");
+        DataSource alias = (DataSource) FencedDataSource.wrap(new DriverManagerDataSource(url, second.user, ""));
+        JdbcTemplate aliased = new JdbcTemplate(alias);
+        TransactionTemplate writing = new TransactionTemplate(new JdbcTransactionManager(fenced));
+        app.methods.brief(1, () -> {
+            if (hasReadBefore) {
                 read();
-                assertThat(second.storedToken()).isEqualTo(Locks.current().token());
+            }
+            writing.executeWithoutResult(_ -> {
+                jdbc.update(WRITE);
+                readOnly(alias, () -> aliased.queryForList("SELECT * FROM item"));
             });
+            aliased.update(WRITE);
+        });
+        assertThat(second.direct.queryForList("SELECT * FROM item")).hasSize(2);
+    }
+
+    @Test
+    void readWaitsForAnEarlierHoldersTransaction() throws SQLException {
+        try (Connection earlier = lockRow(1)) {
+            var call = CompletableFuture.runAsync(() -> app.methods.around(1, () -> {
+                read();
+                jdbc.update(WRITE);
+            }));
+            Node.awaitCondition(second::hasBlockedCheck);
+            earlier.commit();
+            call.join();
+        }
+    }
+
+    /** The earlier holder can commit after the read, and the write's own check would still pass. */
+    @Test
+    void onlyTheWriteFailsIfAnEarlierHolderKeepsItsRow() throws SQLException {
+        pool.setConnectionInitSql(isMysql() ? "SET innodb_lock_wait_timeout = 1" : "SET lock_timeout = 1");
+        try (Connection earlier = lockRow(1)) {
+            app.methods.around(1, () -> {
+                read();
+                earlier.commit();
+                read();
+                assertThatThrownBy(() -> jdbc.update(WRITE)).hasStackTraceContaining("read this database without");
+                app.write();
+            });
+        }
+        app.methods.around(1, () -> jdbc.update(WRITE));
+    }
+
+    @Test
+    void holderThatLostItsLockReadsWhileALaterOneHasTheRow() throws SQLException {
+        try (Connection later = lockRow(Long.MAX_VALUE)) {
+            app.methods.expiring(1, () -> {
+                app.write();
+                Node.awaitCondition(() -> !Locks.current().isHeld());
+                read();
+            });
+            later.rollback();
         }
     }
 
@@ -155,7 +242,7 @@ class SecondDatabaseTest {
                     Statement statement = connection.createStatement()) {
                 connection.setAutoCommit(false);
                 statement.execute(WRITE);
-                if (second.server == Database.Server.MYSQL) {
+                if (isMysql()) {
                     connection.setReadOnly(true);
                 } else {
                     assertThatThrownBy(() -> connection.setReadOnly(true)).isInstanceOf(SQLException.class);
@@ -166,13 +253,47 @@ class SecondDatabaseTest {
         assertThat(second.direct.queryForList("SELECT * FROM item")).isEmpty();
     }
 
+    private boolean isMysql() {
+        return second.server == Database.Server.MYSQL;
+    }
+
+    /** Returns the open transaction of another holder. */
+    private Connection lockRow(long token) throws SQLException {
+        Connection connection = second.direct.getDataSource().getConnection();
+        connection.setAutoCommit(false);
+        try (Statement statement = connection.createStatement()) {
+            statement.execute("INSERT INTO sema_fence (resource, token) VALUES ('account/1', " + token + ")");
+        }
+        return connection;
+    }
+
+    private HikariDataSource poolOfSchema(String schema) {
+        HikariDataSource tenant = new HikariDataSource();
+        tenant.setDataSource(second.direct.getDataSource());
+        tenant.setMaximumPoolSize(1);
+        if (isMysql()) {
+            tenant.setCatalog(schema);
+        } else {
+            tenant.setSchema(schema);
+        }
+        return tenant;
+    }
+
+    private static DataSource lazy(DataSource target) {
+        var lazy = new LazyConnectionDataSourceProxy();
+        lazy.setTargetDataSource(target);
+        lazy.setDefaultAutoCommit(true);
+        lazy.setDefaultTransactionIsolation(Connection.TRANSACTION_READ_COMMITTED);
+        return (DataSource) FencedDataSource.wrap(lazy);
+    }
+
     private void read() {
         readOnly(
                 fenced,
                 () -> assertThat(jdbc.queryForList("SELECT * FROM item")).isEmpty());
     }
 
-    private static void readOnly(DataSource dataSource, Runnable work) {
+    private static void readOnly(DataSource dataSource, Methods.Action work) {
         TransactionTemplate template = new TransactionTemplate(new JdbcTransactionManager(dataSource));
         template.setReadOnly(true);
         template.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
